@@ -7,6 +7,10 @@ use bytes::Bytes;
 use cartwheel::store::{
     Batch, BatchEntry, Family, Peek, Range, RangeRead, StoreError, StoreOperation,
 };
+use rocksdb::properties::{
+    BACKGROUND_ERRORS, NUM_DELETES_ACTIVE_MEM_TABLE, NUM_DELETES_IMM_MEM_TABLES,
+    NUM_ENTRIES_ACTIVE_MEM_TABLE, NUM_ENTRIES_IMM_MEM_TABLES,
+};
 use rocksdb::{
     ColumnFamily, DB, DBPinnableSlice, Direction, ErrorKind, IteratorMode, ReadOptions, WriteBatch,
     WriteOptions,
@@ -28,6 +32,13 @@ pub(crate) struct Engine {
     has_lost: bool,
     /// The last field, so that it is released after the database: fields are dropped in order.
     _lock: Lock,
+}
+
+/// The entries of the records' family in tables and memtables, old versions included.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Entries {
+    pub(crate) all: u64,
+    pub(crate) removals: u64,
 }
 
 impl Engine {
@@ -124,6 +135,45 @@ impl Engine {
             Ok((key, value)) => Ok((Bytes::from(key), Bytes::from(value))),
             Err(error) => Err(failed(StoreOperation::Read, error)),
         }))
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        self.db.path()
+    }
+
+    /// Counts the entries from RocksDB's statistics, without reading a table.
+    pub(crate) fn count_entries(&self) -> Result<Entries, StoreError> {
+        let unread = |error| failed(StoreOperation::Read, error);
+        let handle = self.handle(Family::Objects, StoreOperation::Read)?;
+        let in_memory = |name| {
+            self.db
+                .property_int_value_cf(handle, name)
+                .map(Option::unwrap_or_default)
+                .map_err(unread)
+        };
+        let mut entries = Entries {
+            all: in_memory(NUM_ENTRIES_ACTIVE_MEM_TABLE)? + in_memory(NUM_ENTRIES_IMM_MEM_TABLES)?,
+            removals: in_memory(NUM_DELETES_ACTIVE_MEM_TABLE)?
+                + in_memory(NUM_DELETES_IMM_MEM_TABLES)?,
+        };
+        let tables = self.db.live_files().map_err(unread)?.into_iter();
+        for table in tables.filter(|table| table.column_family_name == Family::Objects.name()) {
+            entries.all += table.num_entries;
+            entries.removals += table.num_deletions;
+        }
+        Ok(entries)
+    }
+
+    /// Flushes and compacts the node's families, which frees the log, too. Writes go on meanwhile. Returns false if
+    /// RocksDB has met an error, which a close meanwhile is not.
+    pub(crate) fn compact(&self) -> bool {
+        let (options, unbounded) = (tuning::compaction(), None::<&[u8]>);
+        let handles = Family::OURS.map(|family| self.db.cf_handle(&family.name()));
+        for handle in handles.into_iter().flatten() {
+            self.db
+                .compact_range_cf_opt(handle, unbounded, unbounded, &options);
+        }
+        self.db.property_int_value(BACKGROUND_ERRORS) == Ok(Some(0))
     }
 
     /// Stops RocksDB's own threads, so that the process can exit while the database is open.

@@ -22,6 +22,7 @@ mod journal;
 mod log_check;
 mod open_error;
 mod readers;
+mod reclaim;
 mod rocks_store;
 mod synced_mark;
 mod tuning;

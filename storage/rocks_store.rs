@@ -20,7 +20,7 @@ use crate::engine::Engine;
 use crate::health::Health;
 use crate::readers::{LOADS_TOGETHER, Load, READ_QUEUE_MAX, READERS, Reader, Request, Wanted};
 use crate::tuning::Resources;
-use crate::{OpenError, creation, directory};
+use crate::{OpenError, creation, directory, reclaim};
 
 /// The cause of failure after a thread has panicked.
 const THREAD_ENDED: &str = "a thread of the store has ended";
@@ -60,6 +60,8 @@ pub struct RocksStore {
     commands: SyncSender<Command>,
     requests: SyncSender<Request>,
     threads: Mutex<Vec<JoinHandle<()>>>,
+    /// The thread that returns disk space, which ends with its sender.
+    reclaiming: Mutex<Option<(SyncSender<()>, JoinHandle<()>)>>,
     identity: Identity,
 }
 
@@ -114,7 +116,13 @@ impl RocksStore {
             join(thread);
         }
         self.health.abandon("it is closed");
+        // This also cancels a compaction that the last thread waits for.
         self.engine.end_background_work();
+        let reclaiming = self.reclaiming.lock();
+        if let Some((open, thread)) = reclaiming.unwrap_or_else(PoisonError::into_inner).take() {
+            drop(open);
+            join(thread);
+        }
     }
 
     fn start(engine: Arc<Engine>, identity: Identity) -> io::Result<Self> {
@@ -132,7 +140,10 @@ impl RocksStore {
             };
             threads.push(spawn("reader", || reader.run())?);
         }
+        let ((open, closed), own) = (sync_channel(0), Arc::clone(&engine));
+        let reclaiming = spawn("reclaim", move || reclaim::run(&own, &closed))?;
         Ok(Self {
+            reclaiming: Mutex::new(Some((open, reclaiming))),
             engine,
             health,
             sinks: RwLock::default(),

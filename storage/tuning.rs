@@ -2,8 +2,9 @@
 
 use cartwheel::store::Family;
 use rocksdb::{
-    BlockBasedOptions, Cache, ColumnFamilyDescriptor, DBCompressionType, DBRecoveryMode,
-    DataBlockIndexType, MemtableFactory, Options, ReadOptions, ReadTier, WriteOptions,
+    BlockBasedOptions, BottommostLevelCompaction, Cache, ColumnFamilyDescriptor, CompactOptions,
+    DBCompressionType, DBRecoveryMode, DataBlockIndexType, MemtableFactory, Options, ReadOptions,
+    ReadTier, WriteOptions,
 };
 
 /// The resource limits of a store.
@@ -140,6 +141,14 @@ fn tune_for_leaves(options: &mut Options, cache: &Cache) {
     options.set_memtable_factory(MemtableFactory::Vector);
     options.set_memtable_prefix_bloom_ratio(0.0);
     options.set_bottommost_compression_type(DBCompressionType::None);
+}
+
+/// A compaction that drops all removals: by default a table that overlaps no other is only moved.
+pub(crate) fn compaction() -> CompactOptions {
+    let mut options = CompactOptions::default();
+    options.set_exclusive_manual_compaction(false);
+    options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
+    options
 }
 
 /// Writes to the kernel, without waiting for the disk.

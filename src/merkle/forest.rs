@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 
 use super::node::{TreeNode, leaf_of};
 use super::tree::SliceTree;
@@ -59,7 +59,7 @@ impl Forest {
         self.changed.push(LeafKey { slice, leaf });
     }
 
-    /// Adds the changed leaves to the batch of their records.
+    /// Adds the changed leaves to the batch of their records. An empty leaf is not stored.
     pub fn write(&mut self, batch: &mut Batch) {
         self.changed.sort_unstable();
         self.changed.dedup();
@@ -68,10 +68,14 @@ impl Forest {
         for key in std::mem::take(&mut self.changed) {
             key.write(&mut bytes);
             let stored = bytes.split().freeze();
-            if let Some(sum) = self.sum(TreeNode::leaf(key.slice, key.leaf)) {
-                bytes.extend_from_slice(&sum.to_bytes());
+            match self.sum(TreeNode::leaf(key.slice, key.leaf)) {
+                Some(sum) if sum == Sum::default() => batch.delete(Family::Trees, stored),
+                Some(sum) => {
+                    bytes.extend_from_slice(&sum.to_bytes());
+                    batch.put(Family::Trees, stored, bytes.split().freeze());
+                }
+                None => batch.put(Family::Trees, stored, Bytes::new()),
             }
-            batch.put(Family::Trees, stored, bytes.split().freeze());
         }
     }
 

@@ -16,6 +16,7 @@ mod flipped_bytes;
 mod full_disk;
 mod kill;
 mod opening;
+mod removals;
 mod rocks;
 mod strace;
 mod sync_order;

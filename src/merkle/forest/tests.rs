@@ -62,7 +62,7 @@ fn stored_leaves_give_back_the_trees() {
     assert!(written(&mut forest).is_empty(), "written once");
     let reloaded = loaded(entries.clone());
     assert_eq!(sums(&reloaded), sums(&forest));
-    forest.replace(&key(7), Replaced::Record(digest(7)), None);
+    forest.replace(&key(7), Replaced::Record(digest(7)), Some(digest(8)));
     let changed = written(&mut forest);
     assert_eq!(changed.len(), 1);
     entries.retain(|(key, _)| *key != changed[0].0);
@@ -130,4 +130,14 @@ fn a_shard_loads_its_own_partitions_and_those_it_can_not_read_are_unknown() {
         [2, 3].map(|partition| loaded.sum(root(partition))),
         [None; 2]
     );
+}
+
+#[test]
+fn a_leaf_goes_with_its_last_record() {
+    let (mut forest, mut batch) = (Forest::new(BITS), Batch::new());
+    forest.replace(&key(7), Replaced::Nothing, Some(digest(7)));
+    let (leaf, _) = written(&mut forest).remove(0);
+    forest.replace(&key(7), Replaced::Record(digest(7)), None);
+    forest.write(&mut batch);
+    assert!(matches!(batch.entries(), [BatchEntry { key, value: None, .. }] if *key == leaf));
 }

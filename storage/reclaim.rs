@@ -1,0 +1,134 @@
+//! Returns the disk space of removed records.
+//!
+//! RocksDB compacts when new writes fill a level. Removals are small and fill none, so a store that has forgotten
+//! its deleted keys, or has handed slices to new owners, would keep its size until as much is written again.
+
+use std::path::Path;
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::time::Duration;
+use std::{fs, io};
+
+use crate::engine::{Engine, Entries};
+
+/// The time between two counts. The scrub removes records more often than this while it finds any.
+const COUNT_EVERY: Duration = Duration::from_secs(10);
+
+/// A compaction is due when one entry in so many is a removal. This bounds the entries rewritten per removal.
+const ENTRIES_PER_REMOVAL: u64 = 8;
+
+/// A wave that does not slow down ends after so many counts: an hour.
+const COUNTS_MAX: u32 = 360;
+
+/// Exists from the start of a compaction until it has succeeded.
+const MARK: &str = "cartwheel.compacting";
+
+/// The time without another attempt after one that has not succeeded. A damaged table or a full disk fails the store
+/// with the compaction, and the node must not end again right after each start.
+const BACKOFF: Duration = Duration::from_secs(24 * 3600);
+
+/// Compacts the store after each wave of removals, until the sender of `closed` is dropped.
+pub(crate) fn run(engine: &Engine, closed: &Receiver<()>) {
+    let (mut waves, mark) = (Waves::default(), engine.path().join(MARK));
+    while closed.recv_timeout(COUNT_EVERY) == Err(RecvTimeoutError::Timeout) {
+        if let Err(error) = reclaim(engine, &mut waves, &mark) {
+            tracing::warn!(%error, "could not return the disk space of removed records");
+        }
+    }
+}
+
+fn reclaim(engine: &Engine, waves: &mut Waves, mark: &Path) -> io::Result<()> {
+    match waves.has_ended(engine.count_entries().map_err(io::Error::other)?) {
+        true => attempt(mark, || engine.compact()),
+        false => Ok(()),
+    }
+}
+
+/// Runs a compaction, which returns whether it has succeeded, unless a recent one has not.
+fn attempt(mark: &Path, compact: impl FnOnce() -> bool) -> io::Result<()> {
+    let began = fs::metadata(mark).and_then(|mark| mark.modified());
+    if began.is_ok_and(|began| began.elapsed().is_ok_and(|age| age < BACKOFF)) {
+        tracing::debug!(mark = %mark.display(), "a compaction waits, since the last one has not ended well");
+        return Ok(());
+    }
+    fs::write(
+        mark,
+        "Remove this file to allow the next compaction within a day.\n",
+    )?;
+    match compact() {
+        true => fs::remove_file(mark),
+        false => Err(io::Error::other(format!(
+            "the compaction has failed: the next one waits a day, or until {} is removed",
+            mark.display()
+        ))),
+    }
+}
+
+impl Entries {
+    fn has_many_removals(self) -> bool {
+        self.removals > 0 && self.removals * ENTRIES_PER_REMOVAL >= self.all
+    }
+}
+
+/// Finds the end of a wave of removals.
+#[derive(Default)]
+struct Waves {
+    /// The removals at the last count.
+    removals: u64,
+    /// New removals between two counts, at most, since the last compaction.
+    peak: u64,
+    /// The counts in a row with many removals.
+    counts: u32,
+}
+
+impl Waves {
+    /// A wave has ended when its rate has fallen to an eighth: a few deletes go on in any store.
+    fn has_ended(&mut self, entries: Entries) -> bool {
+        let (removals, are_many) = (entries.removals, entries.has_many_removals());
+        let new = removals.saturating_sub(self.removals);
+        (self.removals, self.peak) = (removals, self.peak.max(new));
+        self.counts = if are_many { self.counts + 1 } else { 0 };
+        let has_ended = are_many && new <= self.peak / 8 || self.counts > COUNTS_MAX;
+        if has_ended {
+            *self = Self::default();
+        }
+        has_ended
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn first_end(all: u64, counts: &[u64]) -> Option<usize> {
+        let (mut waves, mut counts) = (Waves::default(), counts.iter());
+        counts.position(|&removals| waves.has_ended(Entries { all, removals }))
+    }
+
+    #[test]
+    fn a_compaction_waits_until_removals_slow_down() {
+        assert_eq!(first_end(1000, &[0, 200, 400, 500, 503]), Some(4));
+    }
+
+    #[test]
+    fn few_removals_cause_no_compaction() {
+        assert_eq!(first_end(1000, &[100, 100, 100]), None);
+        assert_eq!(first_end(0, &[0, 0]), None);
+    }
+
+    #[test]
+    fn steady_removals_are_compacted_after_an_hour() {
+        assert_eq!(
+            first_end(1000, &Vec::from_iter((1..400).map(|count| 200 * count))),
+            Some(360)
+        );
+    }
+
+    #[test]
+    fn no_compaction_follows_one_that_has_failed() {
+        let directory = tempfile::tempdir().unwrap();
+        let mark = directory.path().join(MARK);
+        attempt(&mark, || true).unwrap();
+        attempt(&mark, || false).unwrap_err();
+        attempt(&mark, || panic!("it would fail the store again")).unwrap();
+    }
+}
