@@ -163,11 +163,13 @@ pub enum PlantedBug {
     CountTheLost = 75,
     /// A quorum of each zone is a majority of all owners, wherever they are.
     CountZonesTogether = 76,
+    /// A replaced write leaves no ghost, though other attempts of it may exist.
+    DropGhostsAtOnce = 77,
 }
 
 impl PlantedBug {
     /// Every bug with its name.
-    pub const ALL: [(&'static str, Self); 76] = [
+    pub const ALL: [(&'static str, Self); 77] = [
         ("acknowledge-before-write", Self::AcknowledgeBeforeWrite),
         ("skip-the-overlay", Self::SkipTheOverlay),
         ("reuse-an-origin", Self::ReuseAnOrigin),
@@ -250,6 +252,7 @@ impl PlantedBug {
         ("take-the-held-back-for-gone", Self::TakeTheHeldBackForGone),
         ("admit-the-lost", Self::AdmitTheLost),
         ("count-the-lost", Self::CountTheLost),
+        ("drop-ghosts-at-once", Self::DropGhostsAtOnce),
     ];
 
     /// The bug with this name.

@@ -22,6 +22,7 @@ impl StatusAdmin {
             node: self.identity.node,
             coordinators,
             replicas,
+            scrubbed: *self.scrubbed.lock(),
             lists: *self.lists.lock(),
             restarts: self.restarts(),
             gossip_rounds: self.members.current().rounds(),

@@ -3,7 +3,7 @@
 use std::future::ready;
 use std::sync::Arc;
 
-use cartwheel::counters::OutcomeCounters;
+use cartwheel::counters::{OutcomeCounters, ScrubCounters};
 use cartwheel::handoff::HintLedger;
 use cartwheel::message::client::{
     Counters, ExtensionStatus, Hints, HintsDescription, PeerStatus, ShardStatus, Status,
@@ -54,6 +54,8 @@ pub struct StatusAdmin {
     pub hints: Arc<Board<HintLedger>>,
     /// Lists of keys by outcome.
     pub lists: Arc<Board<OutcomeCounters>>,
+    /// The last complete pass of the scrub.
+    pub scrubbed: Arc<Board<Option<ScrubCounters>>>,
     /// The extensions.
     pub extensions: Vec<Inspection>,
 }

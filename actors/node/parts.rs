@@ -119,6 +119,7 @@ impl NodeParts {
             forgettable: Snapshot::new(SliceClocks::new()),
             rebuild: Arc::clone(&rebuild),
             takeover: Arc::default(),
+            scrubbed: Arc::default(),
         };
         let router = routes.router()?;
         let anti_entropy = routes.anti_entropy();

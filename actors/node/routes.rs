@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cartwheel::counters::OutcomeCounters;
+use cartwheel::counters::{OutcomeCounters, ScrubCounters};
 use cartwheel::handoff::HintLedger;
 use cartwheel::merkle::{SliceClocks, Takeover};
 use cartwheel::message::{Path, TABLE};
@@ -32,6 +32,7 @@ pub struct Routes<'a> {
     pub members: Members,
     pub hints: Arc<Board<HintLedger>>,
     pub forgettable: Snapshot<SliceClocks>,
+    pub scrubbed: Arc<Board<Option<ScrubCounters>>>,
     pub rebuild: Arc<StoreRebuild>,
     pub takeover: Arc<Board<Takeover>>,
 }
@@ -69,6 +70,7 @@ impl Routes<'_> {
             write_life: millis(self.options.config.repair.write_life_ms),
             scrub_bytes_per_second: self.options.config.repair.scrub_bytes_per_second,
             forgettable: self.forgettable.clone(),
+            scrubbed: Arc::clone(&self.scrubbed),
             awaited: Arc::default(),
             rebuild: Arc::clone(&self.rebuild),
             takeover: Arc::clone(&self.takeover),
@@ -139,6 +141,7 @@ impl Routes<'_> {
             members: self.members.clone(),
             hints: Arc::clone(&self.hints),
             lists,
+            scrubbed: Arc::clone(&self.scrubbed),
             extensions: self.extensions.inspections(&self.options.runtime.shards),
         }
     }

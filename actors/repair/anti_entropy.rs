@@ -18,6 +18,7 @@ use actix::{
     Actor, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message, MessageResult,
     SpawnHandle, Supervised, WrapFuture,
 };
+use cartwheel::counters::ScrubCounters;
 use cartwheel::handoff::DeliveryPace;
 use cartwheel::layout::{Phase, View};
 use cartwheel::merkle::{
@@ -56,6 +57,8 @@ pub struct AntiEntropyParts {
     pub forgettable: Snapshot<SliceClocks>,
     /// The origins that records wait for: written by the scrub, and taken here.
     pub awaited: Arc<Board<BTreeSet<Origin>>>,
+    /// The last complete pass of the scrub.
+    pub scrubbed: Arc<Board<Option<ScrubCounters>>>,
     /// Whether the store is new, and may lack acknowledged writes.
     pub rebuild: Arc<StoreRebuild>,
     /// What it has copied of the slices that it takes over.

@@ -1,16 +1,18 @@
-//! The scrub: it reads all records of the node against their checksums, at a bounded rate, and lets those of
-//! deleted keys go that nobody needs any more.
+//! The scrub: it reads all records of the node against their checksums, at a bounded rate, and removes the
+//! tombstones and ghosts that nobody needs any more.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, AsyncContext, Context, Supervised};
+use cartwheel::counters::ScrubCounters;
 use cartwheel::limits::RANGE_BYTES_MAX;
 use cartwheel::merkle::{Scrub, Scrubbed, SliceClocks};
 use cartwheel::replica::Action;
 use cartwheel::store::StoredKey;
 use cartwheel::version::Origin;
+use tokio::time::sleep;
 
 use super::AntiEntropyParts;
 
@@ -44,31 +46,35 @@ impl Supervised for ScrubActor {}
 
 impl AntiEntropyParts {
     async fn scrub_always(self) {
-        let mut scrub = Scrub::default();
+        let (mut scrub, mut pass) = (Scrub::default(), ScrubCounters::default());
         loop {
-            let scrubbed = self.scrub(&mut scrub).await;
-            let pause = scrubbed.bytes as f64 / self.scrub_bytes_per_second as f64;
-            let pause = Duration::from_secs_f64(pause);
-            tokio::time::sleep(match scrubbed.is_last {
-                true => pause.max(PASS_PAUSE),
-                false => pause,
-            })
-            .await;
+            let Some(scrubbed) = self.scrub(&mut scrub).await else {
+                sleep(self.pause_after(RANGE_BYTES_MAX as u64)).await;
+                continue;
+            };
+            pass += scrubbed.counters;
+            let mut pause = self.pause_after(scrubbed.counters.bytes);
+            if scrubbed.is_last {
+                *self.scrubbed.lock() = Some(std::mem::take(&mut pass));
+                pause = pause.max(PASS_PAUSE);
+            }
+            sleep(pause).await;
         }
     }
 
-    /// Reads the next range, repairs its corrupt records, and forgets those that may go.
-    async fn scrub(&self, scrub: &mut Scrub) -> Scrubbed {
+    fn pause_after(&self, bytes: u64) -> Duration {
+        Duration::from_secs_f64(bytes as f64 / self.scrub_bytes_per_second as f64)
+    }
+
+    /// Reads the next range, repairs its corrupt records, and forgets what may go. `None` if it can't be read.
+    async fn scrub(&self, scrub: &mut Scrub) -> Option<Scrubbed> {
         let forgettable = self.forgettable.current();
         let scrubbed = match self.read(scrub.range()).await {
             Ok(read) => scrub.read(&read, &forgettable),
             Err(error) => {
                 tracing::warn!(%error, "could not read a range of records");
                 scrub.failed();
-                Scrubbed {
-                    bytes: RANGE_BYTES_MAX,
-                    ..Scrubbed::default()
-                }
+                return None;
             }
         };
         for key in &scrubbed.corrupt {
@@ -79,7 +85,7 @@ impl AntiEntropyParts {
         }
         self.note(&scrubbed.awaited);
         self.forget(&scrubbed.forgettable, &forgettable).await;
-        scrubbed
+        Some(scrubbed)
     }
 
     /// Notes the origins that records wait for. Those beyond the limit are found again by a later pass.
@@ -89,7 +95,7 @@ impl AntiEntropyParts {
         awaited.extend(origins.iter().take(room));
     }
 
-    /// Removes records of deleted keys, unless they have changed since.
+    /// Removes tombstones and ghosts, unless their records have changed since.
     async fn forget(&self, keys: &[StoredKey], forgettable: &SliceClocks) {
         let commands = keys.iter().filter_map(|key| {
             let target = self.target(key.as_bytes().clone())?;

@@ -98,6 +98,7 @@ mod tests {
             node: NodeId(id),
             coordinators,
             replicas: ReplicaCounters::default(),
+            scrubbed: None,
             lists: OutcomeCounters::default(),
             restarts: vec![("hint store".to_owned(), 2)],
             gossip_rounds: 60,

@@ -1,6 +1,6 @@
 //! The counters and gauges of a node, by the names of their metrics.
 
-use cartwheel::counters::OutcomeCounters;
+use cartwheel::counters::{OutcomeCounters, ScrubCounters};
 use cartwheel::failure::PeerState;
 use cartwheel::message::client::{CountersDescription, HintsForOwner};
 use prometheus_client::metrics::MetricType;
@@ -19,7 +19,7 @@ pub type Sample = (Vec<Label>, u64);
 
 pub type Label = (&'static str, String);
 
-pub const METRICS: [Metric; 18] = [
+pub const METRICS: [Metric; 23] = [
     Metric {
         name: "requests",
         help: "Requests by kind and outcome. The node that forwards one counts it by its own kind, too.",
@@ -105,6 +105,36 @@ pub const METRICS: [Metric; 18] = [
         samples: |node| one(node.replicas.settled),
     },
     Metric {
+        name: "records",
+        help: "Records in the store, tombstones included, at the last pass of the scrub.",
+        kind: MetricType::Gauge,
+        samples: |node| scrubbed(node, |pass| pass.records),
+    },
+    Metric {
+        name: "records_bytes",
+        help: "Bytes of the records before compression, at the last pass of the scrub.",
+        kind: MetricType::Gauge,
+        samples: |node| scrubbed(node, |pass| pass.bytes),
+    },
+    Metric {
+        name: "tombstones",
+        help: "Records of deleted keys, at the last pass of the scrub.",
+        kind: MetricType::Gauge,
+        samples: |node| scrubbed(node, |pass| pass.tombstones),
+    },
+    Metric {
+        name: "ghosts",
+        help: "Ids of replaced writes that are kept against late retries, at the last pass of the scrub.",
+        kind: MetricType::Gauge,
+        samples: |node| scrubbed(node, |pass| pass.ghosts),
+    },
+    Metric {
+        name: "ghosts_bytes",
+        help: "Bytes of the ids of replaced writes, at the last pass of the scrub.",
+        kind: MetricType::Gauge,
+        samples: |node| scrubbed(node, |pass| pass.ghost_bytes),
+    },
+    Metric {
         name: "origins",
         help: "Origins drawn: one a shard at its start, and one for each record that it may have forgotten.",
         kind: MetricType::Counter,
@@ -132,6 +162,10 @@ pub const METRICS: [Metric; 18] = [
 
 fn one(value: u64) -> Vec<Sample> {
     vec![(Vec::new(), value)]
+}
+
+fn scrubbed(node: &CountersDescription, value: fn(ScrubCounters) -> u64) -> Vec<Sample> {
+    node.scrubbed.map(value).map(one).unwrap_or_default()
 }
 
 fn requests(node: &CountersDescription) -> Vec<Sample> {

@@ -105,7 +105,7 @@ pub use put::Put;
 pub use cartwheel::bucket::{Bucket as BucketPolicy, BucketDurability};
 pub use cartwheel::counters::{
     CoordinatorCounters, OutcomeCounters, OverloadCounters, ReplicaCounters, RequestCounters,
-    SiblingCounters,
+    ScrubCounters, SiblingCounters,
 };
 pub use cartwheel::entropy::Entropy;
 pub use cartwheel::failure::PeerState;

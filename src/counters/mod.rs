@@ -11,9 +11,11 @@
 mod coordinator;
 mod outcomes;
 mod replica;
+mod scrub;
 mod siblings;
 
 pub use coordinator::{CoordinatorCounters, OverloadCounters, RequestCounters};
 pub use outcomes::OutcomeCounters;
 pub use replica::ReplicaCounters;
+pub use scrub::ScrubCounters;
 pub use siblings::SiblingCounters;

@@ -1,4 +1,4 @@
-//! When an owner may forget the record of a deleted key (REPLICATION.md, sections 3 and 5).
+//! When an owner may forget the record of a deleted key, and ghosts (REPLICATION.md, sections 3 and 5).
 //!
 //! ```text
 //!   floor ── a write's life ──► no fallback has a record ── an exchange with each owner ──► forgettable
@@ -19,7 +19,7 @@ use crate::failpoints::{self, PlantedBug};
 use crate::node::NodeId;
 use crate::store::{SliceId, StoredKey};
 use crate::time::Moment;
-use crate::version::{Origin, Record};
+use crate::version::Record;
 
 /// The steps from a floor to what may be forgotten. A peer that is away holds them up.
 #[derive(Debug)]
@@ -111,36 +111,13 @@ impl Forgetting {
 
 /// Whether a checked record may go.
 pub(super) fn is_forgettable(forgettable: &SliceClocks, key: &StoredKey, record: &Bytes) -> bool {
-    matches!(
-        needed_for(forgettable, key, record),
-        Some(Needed::ForNothing)
-    )
-}
-
-/// Why a record is kept that could be shorter or gone.
-pub(super) enum Needed {
-    /// It may go.
-    ForNothing,
-    /// The writes of these origins are not at or below the clock of its slice.
-    ByOrigins(Vec<Origin>),
-}
-
-/// What a checked record is needed for; nothing if it has a value and few counters, as most have.
-pub(super) fn needed_for(
-    forgettable: &SliceClocks,
-    key: &StoredKey,
-    record: &Bytes,
-) -> Option<Needed> {
-    let clock = forgettable.get(&key.slice())?;
-    if Record::is_short(record) {
-        return None;
-    }
-    let record = Record::decode_unchecked(record).ok()?;
-    let covers = |dot| clock.covers(dot);
-    Some(match record.is_settled(covers) {
-        true => Needed::ForNothing,
-        false => Needed::ByOrigins(record.history().beyond(covers).collect()),
-    })
+    let clock = forgettable.get(&key.slice());
+    clock
+        .filter(|_| !Record::is_plain(record))
+        .is_some_and(|clock| {
+            let record = Record::decode_unchecked(record);
+            record.is_ok_and(|record| record.is_settled(|dot| clock.covers(dot)))
+        })
 }
 
 #[cfg(test)]

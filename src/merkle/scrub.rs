@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 
 use super::SliceClocks;
-use super::forgetting::{Needed, needed_for};
-use crate::limits::RANGE_BYTES_MAX;
+use crate::counters::ScrubCounters;
+use crate::limits::{COUNTERS_KEPT_MAX, RANGE_BYTES_MAX};
 use crate::store::{Family, Range, RangeRead, StoredKey, successor};
 use crate::version::{Origin, Record};
 
@@ -22,16 +22,50 @@ pub struct Scrub {
 /// What a range has shown.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Scrubbed {
-    /// Bytes of its records.
-    pub bytes: usize,
+    /// Its contents.
+    pub counters: ScrubCounters,
     /// Keys with a corrupt record.
     pub corrupt: Vec<StoredKey>,
-    /// Deleted keys whose record every owner has processed.
+    /// Keys whose tombstone or ghosts may go.
     pub forgettable: Vec<StoredKey>,
-    /// The origins that other records wait for: those of deleted keys, and those with many counters.
+    /// The origins that other records wait for: tombstones, and those with ghosts or many counters.
     pub awaited: BTreeSet<Origin>,
     /// Whether it was the last range of the pass.
     pub is_last: bool,
+}
+
+impl Scrubbed {
+    fn add(&mut self, key: &Bytes, record: &Bytes, forgettable: &SliceClocks) {
+        self.counters.records += 1;
+        self.counters.bytes += (key.len() + record.len()) as u64;
+        let is_whole = Record::check(record).is_ok();
+        if is_whole && Record::is_plain(record) {
+            return;
+        }
+        let Ok(key) = StoredKey::parse(key.clone()) else {
+            return;
+        };
+        match is_whole.then(|| Record::decode_unchecked(record)) {
+            Some(Ok(record)) => self.add_decoded(key, &record, forgettable),
+            _ => self.corrupt.push(key),
+        }
+    }
+
+    fn add_decoded(&mut self, key: StoredKey, record: &Record, forgettable: &SliceClocks) {
+        let (is_tombstone, ghosts) = (record.siblings() == 0, record.ghosts());
+        self.counters.tombstones += u64::from(is_tombstone);
+        self.counters.ghosts += ghosts.len() as u64;
+        self.counters.ghost_bytes += ghosts.encoded_len() as u64;
+        let Some(clock) = forgettable.get(&key.slice()) else {
+            return;
+        };
+        let covers = |dot| clock.covers(dot);
+        if record.is_settled(covers) || record.has_settled_ghosts(covers) {
+            self.forgettable.push(key);
+        } else if is_tombstone || !ghosts.is_empty() || record.history().len() > COUNTERS_KEPT_MAX {
+            self.awaited.extend(record.history().beyond(covers));
+        }
+    }
 }
 
 impl Scrub {
@@ -58,19 +92,7 @@ impl Scrub {
     pub fn read(&mut self, read: &RangeRead, forgettable: &SliceClocks) -> Scrubbed {
         let mut scrubbed = Scrubbed::default();
         for (key, record) in &read.entries {
-            scrubbed.bytes += key.len() + record.len();
-            let Ok(key) = StoredKey::parse(key.clone()) else {
-                continue;
-            };
-            if Record::check(record).is_err() {
-                scrubbed.corrupt.push(key);
-                continue;
-            }
-            match needed_for(forgettable, &key, record) {
-                Some(Needed::ForNothing) => scrubbed.forgettable.push(key),
-                Some(Needed::ByOrigins(origins)) => scrubbed.awaited.extend(origins),
-                None => {}
-            }
+            scrubbed.add(key, record, forgettable);
         }
         match read.entries.last().filter(|_| !read.whole) {
             Some((last, _)) => self.after = last.clone(),
@@ -145,6 +167,10 @@ mod tests {
         let whole = false;
         let scrubbed = scrub.read(&RangeRead { entries, whole }, &forgettable);
         assert_eq!(scrubbed.forgettable, keys[..1]);
+        assert_eq!(
+            (scrubbed.counters.records, scrubbed.counters.tombstones),
+            (4, 3)
+        );
         assert_eq!(scrubbed.corrupt, keys[2..3]);
         assert_eq!(scrubbed.awaited, BTreeSet::from([Origin(1)]));
         assert!(scrub.range().from > *keys[3].as_bytes(), "it goes on");

@@ -40,7 +40,7 @@ pub enum Action {
     Merge(Bytes),
     /// Merges the record that another owner had, and what its clock proves obsolete.
     Exchange(Box<Exchanged>),
-    /// Removes the record of a deleted key whose history is at or below this clock.
+    /// If the history of the record is at or below this clock: removes its ghosts, and all of it if it has no value.
     Forget(Arc<SliceClock>),
     /// Merges the state of enough other owners, which may also replace a corrupt record.
     Repair(Bytes),

@@ -6,6 +6,7 @@
 use bytes::Bytes;
 
 use super::command::Command;
+use crate::failpoints::{self, PlantedBug};
 use crate::merkle::{Clocks, SliceClock};
 use crate::store::SliceId;
 use crate::version::{ConflictRule, Dot, Losses, Record, RecordError};
@@ -37,6 +38,15 @@ impl<'a> Processed<'a> {
             .is_some_and(|(clocks, _)| clocks.is_at_floor(slice, dot))
     }
 
+    /// Whether every attempt of the write with this dot has ended and is known here. The floor proves it, unless
+    /// this store has lost a record since.
+    pub(super) fn has_ended(&self, dot: Dot) -> bool {
+        let is_at_floor = self
+            .0
+            .is_some_and(|(clocks, slice)| clocks.is_at_floor(slice, dot));
+        is_at_floor && self.covers(dot) || failpoints::is_planted(PlantedBug::DropGhostsAtOnce)
+    }
+
     /// Whether a counter was taken from a record: it was processed, and the record does not name its origin.
     pub(super) fn has_taken(&self, record: &Record, dot: Dot) -> bool {
         !record.history().knows(dot.origin) && self.covers(dot)
@@ -55,7 +65,7 @@ pub(super) fn merge(
 ) -> Result<(Option<Bytes>, Losses), RecordError> {
     if let (Some(local), None) = (local, theirs)
         && rule != ConflictRule::Lww
-        && let Some((dot, losses)) = Record::succeeds(incoming, local)
+        && let Some((dot, losses)) = Record::succeeds(incoming, local, |dot| ours.has_ended(dot))
         && !ours.covers(dot)
     {
         return Ok((Some(incoming.clone()), losses));
@@ -71,12 +81,16 @@ pub(super) fn merge(
         };
         return Ok(((!is_known).then_some(record), Losses::default()));
     }
+    let ended = record.ended_writes(|dot| ours.has_ended(dot));
     other.settle(|dot| ours.has_taken(&record, dot));
     if let Some(theirs) = theirs {
         record.drop_obsolete(&other, |dot| theirs.covers(dot));
         record.settle(|dot| theirs.covers(dot) && !other.history().knows(dot.origin));
     }
     let losses = record.merge(&other, rule);
+    if let Some(ended) = ended {
+        record.remove_ghosts(&ended);
+    }
     settle(&mut record);
     Ok((Some(record.encode()), losses))
 }

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::cache::RecordCache;
-use super::command::{Command, Effect, ReplicaReply};
+use super::command::{Action, Command, Effect, ReplicaReply};
 use super::hints::{HintChange, HintWriter};
 use super::overlay::Overlay;
 use super::policy::Found;
@@ -212,7 +212,8 @@ impl<A: Clone> Pipeline<A> {
         if let Some(Change { replaced, record }) = change {
             let digest = Record::digest_unchecked(&record);
             self.trees.replace(key, replaced, digest);
-            let observed = self.observed && command.stands_in_for.is_none();
+            let is_news = !matches!(command.action, Action::Forget(_));
+            let observed = self.observed && is_news && command.stands_in_for.is_none();
             self.queue(key, record, ticket, observed);
         }
         if let Some(owner) = command.stands_in_for {

@@ -134,7 +134,7 @@ impl Policy {
                 let Exchanged { record, clock } = &**exchanged;
                 self.merge(command, (record, Some(clock)), found, clocks)
             }
-            Action::Forget(clock) => self.forget(clock, &found),
+            Action::Forget(clock) => Self::forget(clock, &found),
             Action::Repair(record) => self.repair(command, record, found, clocks),
             Action::Write(write) => self.write(command, write, found, clocks),
             Action::Delivered(delivery) => Self::delivered(delivery, &found),
@@ -173,15 +173,20 @@ impl Policy {
         self.counters.origins += 1;
     }
 
-    /// Removes a record without values, unless it has changed since it was found settled.
-    fn forget(&mut self, clock: &SliceClock, found: &Found) -> Decision<'static> {
+    /// Removes a record without values, or the ghosts of another one, unless it has changed since it was found
+    /// settled.
+    fn forget(clock: &SliceClock, found: &Found) -> Decision<'static> {
         let record = match found {
             Found::Record(record) => Record::decode_unchecked(record).ok(),
             Found::Nothing | Found::Corrupt => None,
         };
-        match record.filter(|record| record.is_settled(|dot| clock.covers(dot))) {
-            Some(_) => Decision::Forget,
-            None => Decision::Reply(ReplicaReply::Stored(Ok(()))),
+        let covers = |dot| clock.covers(dot);
+        match record {
+            Some(record) if record.is_settled(covers) => Decision::Forget,
+            Some(record) if record.has_settled_ghosts(covers) => {
+                Decision::Store(record.without_ghosts().encode())
+            }
+            _ => Decision::Reply(ReplicaReply::Stored(Ok(()))),
         }
     }
 
@@ -313,7 +318,7 @@ impl Policy {
         let ours = Processed::of(command, clocks);
         let written = existing.and_then(|existing| {
             let write = without_taken(write, &existing, &ours);
-            self.written_by(command, &write, existing)
+            self.written_by(command, &write, existing, &ours)
         });
         match written {
             Ok((mut written, repeated)) => {
@@ -354,15 +359,20 @@ impl Policy {
         command: &Command<A>,
         write: &ClientWrite,
         existing: Record,
+        ours: &Processed<'_>,
     ) -> Result<(Written, bool), RequestError> {
         self.mint.check(&write.context.history)?;
         if let Some(earlier) = self.earlier_attempt(&existing, write, &command.key) {
             return Ok((write::repeat(existing, write, earlier), true));
         }
+        let ended = existing.ended_writes(|dot| ours.has_ended(dot));
         let mint = &mut self.mint;
         let written = write::apply(existing, write, command.rule, || mint.next());
         let seal = write::seal_with(&self.secret, &command.key);
-        let written = written.map_err(|refusal| refusal.answer(write, seal))?;
+        let mut written = written.map_err(|refusal| refusal.answer(write, seal))?;
+        if let Some(ended) = ended {
+            written.remove_ghosts(&ended);
+        }
         self.counters.ghosts_dropped += written.ghosts_dropped as u64;
         if let Some(dot) = written.dot {
             let finished = (dot, written.stamp);

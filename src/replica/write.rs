@@ -4,7 +4,8 @@ use crate::failpoints::{self, PlantedBug};
 use crate::limits::{ANSWER_VALUES_LEN_MAX, RECORD_LEN_MAX};
 use crate::message::client::RequestError;
 use crate::version::{
-    ConflictRule, Context, ContextSecret, Dot, History, Record, RequestId, Stamp, Value, Version,
+    ConflictRule, Context, ContextSecret, Dot, EndedWrites, History, Record, RequestId, Stamp,
+    Value, Version,
 };
 
 use super::command::ClientWrite;
@@ -19,6 +20,14 @@ pub(super) struct Written {
     pub(super) context: Context,
     /// Ghosts dropped for newer ones.
     pub(super) ghosts_dropped: usize,
+}
+
+impl Written {
+    /// Removes the ghosts whose writes have ended, from the context too: it would hand them on.
+    pub(super) fn remove_ghosts(&mut self, ended: &EndedWrites) {
+        self.record.remove_ghosts(ended);
+        self.context.ghosts.remove(ended);
+    }
 }
 
 /// Trace of an earlier attempt of the same write.

@@ -17,7 +17,6 @@ use bytes::Bytes;
 
 use super::fields::{DOT_LEN_MAX, FieldReader, FieldWriter};
 use super::{Digest, Ghosts, Record, RecordError, Stamp, Value, Version};
-use crate::limits::COUNTERS_KEPT_MAX;
 use crate::util::messagepack::Malformed;
 
 pub(super) const FORMAT: u8 = 1;
@@ -67,31 +66,6 @@ impl Record {
         let dots = self.history.len() + aliases.sum::<usize>();
         let versions = self.versions.len() * VERSION_LEN_MAX + self.values_len();
         BODY_AT + REST_LEN + dots * DOT_LEN_MAX + versions + self.ghosts.encoded_len()
-    }
-
-    /// Whether the first version of a checked record is a value, and it has few counters: most records need no more
-    /// to be known.
-    pub(crate) fn is_short(bytes: &[u8]) -> bool {
-        let body = bytes.get(BODY_AT..).unwrap_or_default();
-        let start = Self::start(FieldReader::new(body));
-        start.is_ok_and(|(dots, tag)| dots <= COUNTERS_KEPT_MAX && tag == TAG_LIVE)
-    }
-
-    /// The number of counters and single dots, and the tag of the first version.
-    fn start(mut fields: FieldReader<'_>) -> Result<(usize, u64), Malformed> {
-        fields.tuple(RECORD_FIELDS)?;
-        let mut dots = 0;
-        for _ in 0..2 {
-            for _ in 0..fields.list()? {
-                fields.dot()?;
-                dots += 1;
-            }
-        }
-        if fields.list()? == 0 {
-            return Ok((dots, TAG_TOMBSTONE));
-        }
-        fields.tuple(VERSION_FIELDS)?;
-        Ok((dots, fields.number()?))
     }
 
     /// Decodes a record; its values are slices of `bytes`.
@@ -266,20 +240,6 @@ mod tests {
         let bytes = example().encode();
         assert_eq!(Record::decode(&bytes), Ok(example()));
         assert_eq!(Record::digest_of(&bytes), Ok(example().digest()));
-    }
-
-    #[test]
-    fn a_short_record_is_known_without_decoding_it() {
-        assert!(Record::is_short(&example().encode()));
-        let mut long = example();
-        (100..116).for_each(|origin| long.history.cover(Origin(origin), 1));
-        assert!(!Record::is_short(&long.encode()));
-        let tombstone = Record {
-            versions: example().versions.split_off(1),
-            ..example()
-        };
-        assert!(!Record::is_short(&tombstone.encode()));
-        assert!(!Record::is_short(&Record::new().encode()));
     }
 
     #[test]

@@ -21,6 +21,23 @@ pub struct Ghosts {
     len: usize,
 }
 
+/// Writes of which no unknown attempt can exist any more: they need no ghost.
+#[derive(Debug)]
+pub struct EndedWrites(Vec<ShortId>);
+
+impl EndedWrites {
+    pub(super) fn new(ghosts: &Ghosts, live: impl Iterator<Item = RequestId>) -> Self {
+        Self(
+            ghosts
+                .ids()
+                .iter()
+                .copied()
+                .chain(live.map(short))
+                .collect(),
+        )
+    }
+}
+
 impl Ghosts {
     /// Whether the write is a ghost.
     pub fn contains(&self, request: RequestId) -> bool {
@@ -81,8 +98,16 @@ impl Ghosts {
         others
     }
 
+    /// Removes the ghosts whose writes have ended.
+    pub fn remove(&mut self, ended: &EndedWrites) {
+        let all = std::mem::take(self);
+        for id in all.ids().iter().filter(|id| !ended.0.contains(id)) {
+            self.push(*id);
+        }
+    }
+
     /// The length of the encoded ids in bytes.
-    pub(super) fn encoded_len(&self) -> usize {
+    pub fn encoded_len(&self) -> usize {
         SHORT_ID_LEN * self.len
     }
 

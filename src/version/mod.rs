@@ -37,7 +37,7 @@ pub use attributes::Attributes;
 pub use context::{Context, ContextError, ContextSecret};
 pub use digest::Digest;
 pub use dot::{Dot, Origin};
-pub use ghosts::Ghosts;
+pub use ghosts::{EndedWrites, Ghosts};
 pub use history::History;
 pub use merge::Losses;
 pub use record::{ConflictRule, Record, Value, Version};

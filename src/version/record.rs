@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::{Attributes, Context, Digest, Dot, Ghosts, History, Origin, RequestId, Stamp};
+use super::{
+    Attributes, Context, Digest, Dot, EndedWrites, Ghosts, History, Origin, RequestId, Stamp,
+};
 use crate::failpoints::{self, PlantedBug};
 
 /// Treatment of concurrent values of a key.
@@ -172,6 +174,23 @@ impl Record {
     pub fn is_settled(&self, covers: impl Fn(Dot) -> bool) -> bool {
         let by_time = failpoints::is_planted(PlantedBug::ForgetByTime);
         self.siblings() == 0 && (by_time || self.history.is_within(covers))
+    }
+
+    /// Whether the record has ghosts, and only dots that are covered.
+    pub fn has_settled_ghosts(&self, covers: impl Fn(Dot) -> bool) -> bool {
+        !self.ghosts.is_empty() && self.history.is_within(covers)
+    }
+
+    /// All writes that the record names, if it has seen no dot but those whose attempts have ended.
+    pub fn ended_writes(&self, has_ended: impl Fn(Dot) -> bool) -> Option<EndedWrites> {
+        let live = self.versions.iter().map(|version| version.request);
+        let have_ended = !self.history.is_empty() && self.history.is_within(has_ended);
+        have_ended.then(|| EndedWrites::new(&self.ghosts, live))
+    }
+
+    /// Removes the ghosts whose writes have ended.
+    pub fn remove_ghosts(&mut self, ended: &EndedWrites) {
+        self.ghosts.remove(ended);
     }
 
     /// The counters of origins without a version.

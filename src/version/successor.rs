@@ -8,17 +8,30 @@ use bytes::Bytes;
 use super::encoding::{BODY_AT, RECORD_FIELDS, TAG_LIVE, VERSION_FIELDS};
 use super::fields::FieldReader;
 use super::{Dot, Ghosts, Losses, Origin, Record, RequestId, planted};
+use crate::limits::COUNTERS_KEPT_MAX;
 
 impl Record {
     /// Returns the new dot and the losses of a merge whose result is known to be the newer record, in a bucket
-    /// with siblings. `None` if the records have to be merged. The older one was checked before.
-    pub fn succeeds(newer: &Bytes, older: &Bytes) -> Option<(Dot, Losses)> {
+    /// with siblings. `None` if the records have to be merged. The older one was checked before; it leaves no
+    /// ghost if the attempts of all its dots have ended.
+    pub fn succeeds(
+        newer: &Bytes,
+        older: &Bytes,
+        has_ended: impl Fn(Dot) -> bool,
+    ) -> Option<(Dot, Losses)> {
         if Self::check(newer).is_err() || planted::merge_bug().is_some() {
             return None;
         }
         let newer = Outline::of(newer)?;
-        let losses = newer.succeeds(&Outline::of(older)?)?;
+        let losses = newer.succeeds(&Outline::of(older)?, has_ended)?;
         Some((newer.dot, losses))
+    }
+
+    /// Whether a checked record has one value, few counters and no ghost, as most have: nothing of it can go.
+    pub(crate) fn is_plain(record: &Bytes) -> bool {
+        Outline::of(record).is_some_and(|outline| {
+            outline.covered.left as usize <= COUNTERS_KEPT_MAX && outline.ghosts.is_empty()
+        })
     }
 }
 
@@ -71,10 +84,13 @@ impl<'record> Outline<'record> {
         dot.counter <= self.covered.clone().up_to(dot.origin)
     }
 
-    fn succeeds(&self, older: &Self) -> Option<Losses> {
+    fn succeeds(&self, older: &Self, has_ended: impl Fn(Dot) -> bool) -> Option<Losses> {
         let is_newer = !older.covers(self.dot) && self.covered.clone().includes(&older.covered);
-        let mut merged = older.ghosts;
-        let ghosts = merged.insert(older.request);
+        let (mut merged, mut ghosts) = (older.ghosts, 0);
+        match self.ghosts.is_empty() && older.covered.clone().all(has_ended) {
+            true => merged = Ghosts::default(),
+            false => ghosts = merged.insert(older.request),
+        }
         // Also true of a retry of the older write, which is no successor.
         let is_ghost = older.ghosts.contains(self.request) || self.request == older.request;
         (is_newer && !is_ghost && merged == self.ghosts).then_some(Losses { values: 0, ghosts })
@@ -131,7 +147,7 @@ mod tests {
     }
 
     fn succeeds(newer: &Record, older: &Record) -> Option<Losses> {
-        let succeeded = Record::succeeds(&newer.encode(), &older.encode());
+        let succeeded = Record::succeeds(&newer.encode(), &older.encode(), |_| false);
         succeeded.map(|(_, losses)| losses)
     }
 
@@ -162,5 +178,16 @@ mod tests {
             None,
             "it replaces two"
         );
+    }
+
+    #[test]
+    fn a_plain_record_has_a_value_few_counters_and_no_ghost() {
+        let is_plain = |record: &Record| Record::is_plain(&record.encode());
+        let mut record = after(&Record::new(), 1, 1);
+        assert!(is_plain(&record));
+        assert!(!is_plain(&after(&record, 1, 2)));
+        (100..116).for_each(|origin| record.history.cover(Origin(origin), 1));
+        assert!(!is_plain(&record));
+        assert!(!is_plain(&Record::new()));
     }
 }

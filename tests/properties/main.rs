@@ -43,6 +43,7 @@ mod record_sizes;
 mod records;
 mod rings;
 mod set_sums;
+mod settling;
 mod siblings;
 mod twins;
 mod world;

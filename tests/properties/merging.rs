@@ -63,7 +63,7 @@ proptest! {
         let rule = ConflictRule::Siblings;
         let records = World::after(rule, &steps).records();
         let [newer, older] = picks.map(|pick| pick.get(&records));
-        if let Some((_, losses)) = Record::succeeds(&newer.encode(), &older.encode()) {
+        if let Some((_, losses)) = Record::succeeds(&newer.encode(), &older.encode(), |_| false) {
             let mut merged = older.clone();
             prop_assert_eq!(merged.merge(newer, rule), losses);
             prop_assert_eq!(&merged, newer);

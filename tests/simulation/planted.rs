@@ -24,7 +24,11 @@ enum Shown {
 use Shown::{By, In};
 
 /// Each bug, and what shows it soonest.
-const BUGS: [(PlantedBug, Shown); 76] = [
+const BUGS: [(PlantedBug, Shown); 77] = [
+    (
+        PlantedBug::DropGhostsAtOnce,
+        In(cases::retries::of_a_replaced_value),
+    ),
     (
         PlantedBug::ReadTheEmpty,
         In(cases::lost_stores::that_are_empty),

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{HintsForOwner, PeerStatus};
-use crate::counters::{CoordinatorCounters, OutcomeCounters, ReplicaCounters};
+use crate::counters::{CoordinatorCounters, OutcomeCounters, ReplicaCounters, ScrubCounters};
 use crate::node::NodeId;
 
 /// Requests the counters of a node.
@@ -19,6 +19,8 @@ pub struct CountersDescription {
     pub coordinators: CoordinatorCounters,
     /// The counters of its replicas.
     pub replicas: ReplicaCounters,
+    /// The contents of its store; `None` until the scrub has read all of it once.
+    pub scrubbed: Option<ScrubCounters>,
     /// Pages of keys that clients have requested.
     pub lists: OutcomeCounters,
     /// Restarts by the name of the actor.

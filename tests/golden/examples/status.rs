@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use cartwheel::counters::{
     CoordinatorCounters, OutcomeCounters, OverloadCounters, ReplicaCounters, RequestCounters,
-    SiblingCounters,
+    ScrubCounters, SiblingCounters,
 };
 use cartwheel::failure::PeerState;
 use cartwheel::message::client::{
@@ -163,6 +163,13 @@ fn counters() -> CountersDescription {
             hints_refused: 6,
             overloaded: 7,
         },
+        scrubbed: Some(ScrubCounters {
+            records: 100,
+            bytes: 20_000,
+            tombstones: 3,
+            ghosts: 5,
+            ghost_bytes: 40,
+        }),
         lists: outcomes(50),
         restarts: vec![("coordinator".to_owned(), 1), ("replica".to_owned(), 0)],
         gossip_rounds: 3600,

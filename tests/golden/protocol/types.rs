@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use cartwheel::bucket::{Bucket, BucketDurability};
 use cartwheel::counters::{
     CoordinatorCounters, OutcomeCounters, OverloadCounters, ReplicaCounters, RequestCounters,
-    SiblingCounters,
+    ScrubCounters, SiblingCounters,
 };
 use cartwheel::failure::PeerState;
 use cartwheel::fixed_settings::{FixedSettings, SettingConflict};
@@ -95,6 +95,7 @@ fn structs() -> Vec<(&'static str, Shape)> {
         RequestCounters,
         Ring,
         RingDescription,
+        ScrubCounters,
         ShardStatus,
         Sibling,
         SiblingCounters,
