@@ -194,7 +194,7 @@ impl AntiEntropyParts {
     }
 
     /// Reads a key like a client: that repairs the corrupt record of an owner.
-    pub(super) async fn read_key(&self, target: &Target) {
+    async fn read_key(&self, target: &Target) {
         let credit = Arc::new(Semaphore::new(1)).try_acquire_owned();
         let (sender, read) = oneshot::channel();
         let Ok(credit) = credit else {

@@ -77,15 +77,20 @@ impl AntiEntropyParts {
                 return None;
             }
         };
-        for key in &scrubbed.corrupt {
-            tracing::warn!(key = %key.key().escape_ascii(), "a record is corrupt");
-            if let Some(target) = self.target(key.as_bytes().clone()) {
-                self.read_key(&target).await;
-            }
-        }
+        self.repair(&scrubbed.corrupt).await;
         self.note(&scrubbed.awaited);
         self.forget(&scrubbed.forgettable, &forgettable).await;
         Some(scrubbed)
+    }
+
+    /// Repairs corrupt records from the cache, else from other owners. A read alone would get the cached copy, and
+    /// leave the disk as it is.
+    async fn repair(&self, keys: &[StoredKey]) {
+        let commands = keys.iter().filter_map(|key| {
+            tracing::warn!(key = %key.key().escape_ascii(), "a record is corrupt");
+            Some((self.target(key.as_bytes().clone())?, Action::Rewrite))
+        });
+        self.execute(commands.collect()).await;
     }
 
     /// Notes the origins that records wait for. Those beyond the limit are found again by a later pass.

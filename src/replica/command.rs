@@ -42,6 +42,8 @@ pub enum Action {
     Exchange(Box<Exchanged>),
     /// If the history of the record is at or below this clock: removes its ghosts, and all of it if it has no value.
     Forget(Arc<SliceClock>),
+    /// Writes the record again from memory, since the copy on disk is corrupt. Fails if memory has none.
+    Rewrite,
     /// Merges the state of enough other owners, which may also replace a corrupt record.
     Repair(Bytes),
     /// Returns the record, or `Same` if it has this digest.
@@ -131,6 +133,7 @@ impl<A> Command<A> {
             | Action::Merge(_)
             | Action::Exchange(_)
             | Action::Forget(_)
+            | Action::Rewrite
             | Action::Repair(_)
             | Action::RecordHints(_)
             | Action::Delivered(_) => ReplicaReply::Stored(Err(error)),

@@ -212,7 +212,7 @@ impl<A: Clone> Pipeline<A> {
         if let Some(Change { replaced, record }) = change {
             let digest = Record::digest_unchecked(&record);
             self.trees.replace(key, replaced, digest);
-            let is_news = !matches!(command.action, Action::Forget(_));
+            let is_news = !matches!(command.action, Action::Forget(_) | Action::Rewrite);
             let observed = self.observed && is_news && command.stands_in_for.is_none();
             self.queue(key, record, ticket, observed);
         }

@@ -135,6 +135,11 @@ impl Policy {
                 self.merge(command, (record, Some(clock)), found, clocks)
             }
             Action::Forget(clock) => Self::forget(clock, &found),
+            Action::Rewrite => match found {
+                Found::Record(record) => Decision::Store(record),
+                Found::Nothing => Decision::Reply(ReplicaReply::Stored(Ok(()))),
+                Found::Corrupt => Decision::Reply(command.failure(ReplicaError::Corrupt)),
+            },
             Action::Repair(record) => self.repair(command, record, found, clocks),
             Action::Write(write) => self.write(command, write, found, clocks),
             Action::Delivered(delivery) => Self::delivered(delivery, &found),
