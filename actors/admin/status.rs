@@ -14,7 +14,7 @@ use cartwheel::time::Moment;
 use crate::bridge::{Lane, Links, PeerIdentity, Router};
 use crate::cluster::Members;
 use crate::extension::Inspection;
-use crate::runtime::{Board, Snapshot};
+use crate::runtime::{Board, Snapshot, StoreRebuild};
 use crate::shard::{PeerStates, ShardDispatcher, ShardFigures};
 use crate::supervision::Supervision;
 
@@ -56,6 +56,8 @@ pub struct StatusAdmin {
     pub lists: Arc<Board<OutcomeCounters>>,
     /// The last complete pass of the scrub.
     pub scrubbed: Arc<Board<Option<ScrubCounters>>>,
+    /// The rebuild of the store.
+    pub rebuild: Arc<StoreRebuild>,
     /// The extensions.
     pub extensions: Vec<Inspection>,
 }
@@ -87,6 +89,7 @@ impl StatusAdmin {
             cpu_us: self.host.cpu_us(),
             file_system: self.host.file_system(),
             restarts: self.supervision.restarts(),
+            rebuild: self.rebuild.describe(self.shards.clock.now()),
             shards: described.collect(),
             peers: self.peers(&shards),
             extensions: self.extensions().await,

@@ -141,6 +141,7 @@ impl Routes<'_> {
             members: self.members.clone(),
             hints: Arc::clone(&self.hints),
             lists,
+            rebuild: Arc::clone(&self.rebuild),
             scrubbed: Arc::clone(&self.scrubbed),
             extensions: self.extensions.inspections(&self.options.runtime.shards),
         }

@@ -255,6 +255,7 @@ impl AntiEntropyActor {
         }
         let outcome = outcome.map_err(|error| error.to_string());
         let (error, view) = (outcome.as_ref().err().cloned(), self.follow());
+        self.parts.rebuild.transfer.lock().end(peer, error.clone());
         let mut takeover = self.parts.takeover.lock();
         if error.is_some() {
             takeover.failed(peer, view);

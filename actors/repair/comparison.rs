@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cartwheel::failpoints::{self, PlantedBug};
-use cartwheel::handoff::DeliveryPace;
+use cartwheel::handoff::{Delivered, DeliveryPace};
 use cartwheel::merkle::{
     Compared, Descent, Ended, Exchange, Exchanged, Found, PullError, SliceClocks, TreeNode,
 };
@@ -78,9 +78,7 @@ impl AntiEntropyParts {
         if failpoints::is_planted(PlantedBug::JoinTheClockFirst) {
             self.join_clocks(&exchange.clone().finish().complete, &exchange.own_origins);
         }
-        let pair = (self.node, peer);
-        let ring = self.shards.ring.current();
-        self.takeover.lock().begin(pair, &exchange, &ring);
+        self.report_start(peer, &exchange);
         let mut found = Compared {
             as_of: exchange.as_of,
             ..Compared::default()
@@ -96,9 +94,7 @@ impl AntiEntropyParts {
                         Ok(pulled) => {
                             found.add(pulled.merged);
                             pace.observe(pulled.merged, foreground(&self.shards));
-                            let (makes_way, now) = (pace.makes_way(), self.shards.clock.now());
-                            let transfer = &mut self.takeover.lock().transfer;
-                            transfer.stored(pulled.merged, makes_way, now);
+                            self.report_stored(pulled.merged, pace);
                         }
                         Err(error) if error.is_final() || !goes_on => return Err(error),
                         Err(error) => tracing::debug!(%peer, %error, "could not compare records"),
@@ -112,6 +108,23 @@ impl AntiEntropyParts {
                 }
             }
         }
+    }
+
+    /// Shows operators that a copy from a peer begins.
+    fn report_start(&self, peer: NodeId, exchange: &Exchange) {
+        let ring = self.shards.ring.current();
+        self.takeover
+            .lock()
+            .begin((self.node, peer), exchange, &ring);
+        if let Some((own, all)) = exchange.all_records() {
+            self.rebuild.transfer.lock().begin(peer, own, all);
+        }
+    }
+
+    fn report_stored(&self, stored: Delivered, pace: &DeliveryPace) {
+        let (makes_way, now) = (pace.makes_way(), self.shards.clock.now());
+        self.takeover.lock().transfer.stored(stored, makes_way, now);
+        self.rebuild.transfer.lock().stored(stored, makes_way, now);
     }
 
     /// Reads the slices that both own, first those of the peer.

@@ -5,11 +5,13 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use cartwheel::failpoints::{self, PlantedBug};
-use cartwheel::merkle::{Exchanged, Rebuild, SliceState, StoreAge, StoreMark};
+use cartwheel::merkle::{Exchanged, Rebuild, SliceState, StoreAge, StoreMark, Transfer};
+use cartwheel::message::client::TransferDescription;
 use cartwheel::message::hello::StoreState;
 use cartwheel::node::{IncarnationId, NodeId, StoreId};
 use cartwheel::ring::Ring;
 use cartwheel::store::{Family, ReplicaStore, SliceId, StoreError};
+use cartwheel::time::Moment;
 
 use super::{Board, Runtime, Snapshot, read_metadata};
 
@@ -30,6 +32,8 @@ pub struct StoreRebuild {
     /// Whether the mark says that the store is complete.
     is_complete: AtomicBool,
     progress: Board<Rebuild>,
+    /// The copy of the records, for operators.
+    pub transfer: Board<Transfer>,
 }
 
 impl StoreRebuild {
@@ -55,6 +59,7 @@ impl StoreRebuild {
             is_complete: AtomicBool::new(mark.is_complete),
             mark: Arc::new(Board::new(mark)),
             progress: Board::new(progress),
+            transfer: Board::default(),
         })
     }
 
@@ -154,6 +159,24 @@ impl StoreRebuild {
         let slices = ring.slices_of(self.node, self.node).into_iter();
         let in_state = slices.filter(|slice| self.state_of(&ring, *slice) == state);
         in_state.count()
+    }
+
+    /// The progress at this time; `None` if the store replies to all reads.
+    pub fn describe(&self, now: Moment) -> Option<TransferDescription> {
+        let missing = self.count(SliceState::Missing);
+        (missing > 0).then(|| {
+            let ring = self.ring.current();
+            let slices = ring.slices_of(self.node, self.node).len().max(missing);
+            let members: Vec<_> = ring
+                .layout()
+                .members()
+                .iter()
+                .map(|member| member.node)
+                .collect();
+            self.transfer
+                .lock()
+                .describe((missing, slices), &members, now)
+        })
     }
 
     /// The longest time until the next comparison; `None` if the store is not new.

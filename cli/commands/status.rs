@@ -1,14 +1,18 @@
 //! `cartwheel status`.
 
+use std::time::Duration;
+
 use cartwheel::failure::PeerState;
 use cartwheel::message::client::{
     ExtensionState, ExtensionStatus, PeerStatus, ShardStatus, StatusDescription,
+    TransferDescription,
 };
 use cartwheel::node::NodeId;
 use cartwheel_client::Client;
 use clap::Args;
 use serde::Serialize;
 
+use super::transfers::{time_left, waits_for};
 use crate::arguments::Target;
 use crate::connection;
 use crate::failure::Failure;
@@ -44,6 +48,7 @@ struct NodeStatus {
     cpu_us: u64,
     file_system: String,
     restarts: u64,
+    rebuild: Option<TransferDescription>,
     shards: Vec<ShardStatus>,
     peers: Vec<PeerStatus>,
     extensions: Vec<ExtensionStatus>,
@@ -81,6 +86,7 @@ impl From<StatusDescription> for NodeStatus {
             cpu_us: status.cpu_us,
             file_system: status.file_system,
             restarts: status.restarts,
+            rebuild: status.rebuild,
             shards: status.shards,
             peers: status.peers,
             extensions: status.extensions,
@@ -119,12 +125,35 @@ fn as_text(members: &[Member]) -> String {
         let error = member.error.as_ref()?;
         Some(format!("{}: {error}", member.node))
     });
+    let rebuilds = members.iter().filter_map(rebuild_line);
     let shards = members.iter().flat_map(shard_lines);
     let peers = members.iter().flat_map(peer_lines);
     let extensions = members.iter().flat_map(extension_lines);
-    let lines = [table.to_string()].into_iter().chain(shards);
+    let lines = [table.to_string()]
+        .into_iter()
+        .chain(rebuilds)
+        .chain(shards);
     let lines: Vec<String> = lines.chain(peers).chain(extensions).chain(errors).collect();
     lines.join("\n")
+}
+
+/// The progress of a member that rebuilds its store.
+fn rebuild_line(member: &Member) -> Option<String> {
+    let rebuild = member.status.as_ref()?.rebuild.as_ref()?;
+    let TransferDescription {
+        records,
+        of_records,
+        per_second,
+        ..
+    } = rebuild;
+    let left = rebuild.eta_ms.map(Duration::from_millis).map(time_left);
+    let left = left
+        .map(|left| format!(", {left} left"))
+        .unwrap_or_default();
+    let (node, wait) = (member.node, waits_for(&rebuild.waits_for));
+    Some(format!(
+        "{node}: rebuilt {records} of about {of_records} records, {per_second} per second{left}; it waits for {wait}"
+    ))
 }
 
 /// The shards of a member that have reported nothing for long, one line each.
@@ -188,7 +217,11 @@ fn cells(status: &NodeStatus) -> Vec<String> {
         (up + u32::from(peer.links_up), links + u32::from(peer.links))
     });
     vec![
-        "up".to_owned(),
+        status
+            .rebuild
+            .as_ref()
+            .map_or("up", |_| "rebuilding")
+            .to_owned(),
         status.process_id.to_string(),
         format!(
             "{}.{:02}",

@@ -124,14 +124,14 @@ fn cells(to: NodeId, transfer: &TransferDescription) -> [String; HEADINGS.len()]
     ]
 }
 
-fn time_left(left: Duration) -> String {
+pub(super) fn time_left(left: Duration) -> String {
     match left < Duration::from_secs(1) {
         true => "under a second".to_owned(),
         false => HumanDuration(left).to_string(),
     }
 }
 
-fn waits_for(wait: &TransferWait) -> String {
+pub(super) fn waits_for(wait: &TransferWait) -> String {
     match wait {
         TransferWait::Phase => "the other nodes, to follow the change".to_owned(),
         TransferWait::Turn => "its next comparison".to_owned(),

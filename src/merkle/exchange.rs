@@ -56,6 +56,8 @@ pub struct Exchange {
     clocks: SliceClocks,
     /// The records of both nodes by slice.
     records: BTreeMap<SliceId, (u32, u32)>,
+    /// The records of this node in all its slices.
+    own_records: u64,
     stands_in: BTreeSet<SliceId>,
     knows_all: bool,
     source: (StoreState, View),
@@ -131,6 +133,11 @@ impl Exchange {
             origins: there.origins,
             descent: Descent::new(&roots, &own, &theirs).with_records(most),
             records,
+            own_records: sums
+                .values()
+                .flatten()
+                .map(|sum| u64::from(sum.records))
+                .sum(),
             clocks: of_peer.collect(),
             own: here
                 .map(|(slice, _, clock)| (slice, Arc::new(clock)))
@@ -150,6 +157,20 @@ impl Exchange {
     pub fn records(&self, slice: SliceId) -> (u64, u64) {
         let (own, theirs) = self.records.get(&slice).copied().unwrap_or_default();
         (own.into(), theirs.into())
+    }
+
+    /// The records that this node had, and those that it would have if all its slices were as full as the peer's.
+    /// `None` if they share no slice.
+    pub fn all_records(&self) -> Option<(u64, u64)> {
+        let theirs: u64 = self
+            .records
+            .values()
+            .map(|(_, theirs)| u64::from(*theirs))
+            .sum();
+        let all = theirs
+            .saturating_mul(self.own.len() as u64)
+            .checked_div(self.records.len() as u64)?;
+        Some((self.own_records, all))
     }
 
     /// The clock that this node had for a slice.

@@ -62,3 +62,4 @@ pub use slice_clock::SliceClock;
 pub use store_mark::{StoreAge, StoreMark};
 pub use sum::{Fingerprint, Sum};
 pub use takeover::Takeover;
+pub use transfer::Transfer;

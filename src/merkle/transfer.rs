@@ -1,4 +1,4 @@
-//! How far a node is with the records of the slices that it takes over, and what it waits for.
+//! How far a node is with the records of the slices that it takes over or rebuilds, and what it waits for.
 
 use std::collections::BTreeMap;
 

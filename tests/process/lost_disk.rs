@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use cartwheel::message::client::{RepairChange, RepairDescription};
 
 use crate::cluster::{Cluster, directory};
+use crate::command::run;
 use crate::writer::{Writing, assert_all_found};
 
 const WRITES: usize = 300;
@@ -68,9 +69,13 @@ async fn no_read_misses_a_write(mut cluster: Cluster, lose: impl FnOnce(&Path)) 
         let found = found.timeout(Duration::from_millis(500)).send().await;
         assert!(found.is_err(), "neither 2 nor 3 has it: {found:?}");
     }
+    let status = ["status", "--endpoint", &cluster.endpoint(3)];
+    let shown = run(&status).await.ok();
+    assert!(shown.contains("node-3: rebuilt "), "{shown}");
     cluster.start_node(1);
     cluster.all_serve().await;
     marked(&cluster).await;
+    assert!(!run(&status).await.ok().contains("rebuil"));
     for node in 1..=3 {
         assert_all_found(&cluster.client_of(node).await, 2, &keys).await;
     }

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::TransferDescription;
 use crate::failure::PeerState;
 use crate::node::{NodeId, StoreId};
 
@@ -31,6 +32,8 @@ pub struct StatusDescription {
     pub file_system: String,
     /// Restarts of all actors since the start.
     pub restarts: u64,
+    /// The copy of what a new or restored store lacks; `None` if it replies to all reads.
+    pub rebuild: Option<TransferDescription>,
     /// One entry per shard.
     pub shards: Vec<ShardStatus>,
     /// One entry per peer.

@@ -20,7 +20,8 @@ pub struct TransfersDescription {
     pub transfer: Option<TransferDescription>,
 }
 
-/// The copy of all slices that a node takes over.
+/// The copy of all slices that a node takes over. In a rebuild these are all that it owns, the other owners are the
+/// old ones, and the number of all records is an estimate.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TransferDescription {
     /// The old owner that sends its records now; `None` between two of them.

@@ -110,6 +110,7 @@ fn status() -> StatusDescription {
         cpu_us: 1_500_000,
         file_system: "ext4".to_owned(),
         restarts: 4,
+        rebuild: None,
         shards: vec![shard()],
         peers: vec![peer()],
         extensions: vec![
