@@ -35,6 +35,10 @@ pub enum UsageError {
     },
     #[error("{node} is no member: start it first; `cartwheel cluster` shows the members")]
     NoMember { node: NodeId },
+    #[error("there is no bucket {name:?}: `cartwheel bucket list` shows the buckets")]
+    NoBucket { name: String },
+    #[error("comparisons pause and resume for all buckets together: name no bucket")]
+    PauseOfBucket,
     #[error("{nodes} nodes starting at port {port} need ports over 65535")]
     PortsOver { nodes: u8, port: u16 },
     #[error("--set {key} is not possible: `cartwheel dev` sets it for each node")]

@@ -22,7 +22,8 @@ use cartwheel::counters::ScrubCounters;
 use cartwheel::handoff::DeliveryPace;
 use cartwheel::layout::{Phase, View};
 use cartwheel::merkle::{
-    Closing, Compared, Comparisons, Exchanged, Forgetting, SliceClocks, SliceState, Takeover,
+    Closing, Compared, Comparisons, Exchanged, Forgetting, Proofs, SliceClocks, SliceState,
+    Takeover,
 };
 use cartwheel::message::client::{Repair, RepairChange, RepairDescription, RequestError};
 use cartwheel::node::NodeId;
@@ -84,7 +85,8 @@ pub struct AntiEntropyActor {
     comparisons: Comparisons,
     forgetting: Forgetting,
     closing: Closing,
-    /// The view of the layout and the peers with which the last two began.
+    proofs: Proofs,
+    /// The view of the layout and the peers with which the last three began.
     following: (View, Vec<NodeId>),
     step: Step,
 }
@@ -105,6 +107,7 @@ impl AntiEntropyActor {
             comparisons: Comparisons::new(parts.node, parts.round, others.clone()),
             forgetting: Forgetting::new(parts.write_life, others.clone()),
             closing: Closing::default(),
+            proofs: Proofs::default(),
             following: (ring.layout().view(), others),
             parts,
             pace: DeliveryPace::default(),
@@ -189,6 +192,7 @@ impl AntiEntropyActor {
             self.comparisons.peers_are(others.clone());
             self.forgetting = Forgetting::new(self.parts.write_life, others.clone());
             self.closing = Closing::default();
+            self.proofs = Proofs::default();
             self.parts.forgettable.replace(SliceClocks::new());
             self.following = (view, others);
         }
@@ -212,6 +216,7 @@ impl AntiEntropyActor {
         }
         if exchanged.view == view {
             // A peer that follows another layout does not know of which slices this node needs its records.
+            self.proofs.exchanged(peer, began, &exchanged);
             self.forget(peer, began, exchanged);
         }
     }
@@ -221,11 +226,7 @@ impl AntiEntropyActor {
         self.closing.exchanged(&exchanged);
         let own_origins = exchanged.own_origins.clone();
         let (ring, node) = (self.parts.shards.ring.current(), self.parts.node);
-        let others = |slice| {
-            let placement = ring.placement(slice);
-            let others = placement.owners().iter().filter(|owner| **owner != node);
-            others.copied().collect()
-        };
+        let others = |slice| ring.other_owners(slice, node);
         let forgetting = &mut self.forgetting;
         let forgettable = forgetting.exchanged(peer, began, exchanged, &others);
         if let Some(forgettable) = forgettable {
@@ -350,6 +351,9 @@ impl Handler<Change> for AntiEntropyActor {
         }
         let now = self.parts.shards.clock.now();
         let missing = self.parts.rebuild.count(SliceState::Missing) as u64;
-        MessageResult(self.comparisons.describe(now, missing))
+        let (ring, node) = (self.parts.shards.ring.current(), self.parts.node);
+        let proof = |slice| self.proofs.of(slice, &ring.other_owners(slice, node), now);
+        let slices = ring.slices_of(node, node).into_iter().map(proof).collect();
+        MessageResult(self.comparisons.describe(now, missing, slices))
     }
 }

@@ -93,6 +93,7 @@ impl AntiEntropyParts {
                     match outcome {
                         Ok(pulled) => {
                             found.add(pulled.merged);
+                            found.compared += pulled.compared;
                             pace.observe(pulled.merged, foreground(&self.shards));
                             self.report_stored(pulled.merged, pace);
                         }

@@ -32,6 +32,8 @@ const ACTIONS_AT_ONCE: usize = 200;
 pub(super) struct Pulled {
     /// The records that this node lacked, and those that it has stored.
     pub(super) merged: Delivered,
+    /// Own records that were read.
+    pub(super) compared: u64,
     /// Whether the peer has sent every record that it had.
     is_whole: bool,
 }
@@ -71,6 +73,7 @@ impl AntiEntropyParts {
     ) -> Result<Pulled, ComparisonError> {
         let mut pulled = Pulled {
             merged: Delivered::default(),
+            compared: 0,
             is_whole: true,
         };
         let mut rounds = PullRounds::new(nodes);
@@ -93,7 +96,7 @@ impl AntiEntropyParts {
         let mut doubtful = Doubtful::default();
         let mut pulling = Pulling::new(exchange.opening);
         for node in nodes {
-            pulling.add(self.contents(node, exchange, detail).await?);
+            pulling.add(self.contents(node, exchange, detail, pulled).await?);
             if pulling.is_full() {
                 let full = std::mem::replace(&mut pulling, Pulling::new(exchange.opening));
                 doubtful.add(self.pull(peer, full, exchange, pulled).await?);
@@ -132,12 +135,14 @@ impl AntiEntropyParts {
         node: TreeNode,
         exchange: &Exchange,
         detail: Detail,
+        pulled: &mut Pulled,
     ) -> Result<Contents, RequestError> {
         let theirs = exchange.clock(node.slice);
         let contents = ContentsRead::new(node, self.partition_bits(), theirs);
         let mut contents = contents.telling(detail, exchange.own_clock(node.slice));
         loop {
             let read = self.read(contents.range()).await?;
+            pulled.compared += read.entries.len() as u64;
             if let Some(contents) = contents.read(&read) {
                 return Ok(contents);
             }

@@ -1,11 +1,13 @@
 //! `cartwheel repair`.
 
-use std::time::Duration;
+mod equality;
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
 
 use cartwheel::message::client::{PeerComparisons, RepairChange, RepairDescription};
 use cartwheel::node::NodeId;
 use clap::{Args, ValueEnum};
-use indicatif::HumanDuration;
 use serde::Serialize;
 
 use crate::arguments::Target;
@@ -13,6 +15,11 @@ use crate::connection;
 use crate::failure::Failure;
 use crate::members::{self, Reply};
 use crate::output::{self, Format};
+use crate::usage_error::UsageError;
+use equality::{Equality, ago};
+
+/// The time between two requests of `--wait`.
+const POLL: Duration = Duration::from_millis(500);
 
 /// Show how nodes compare their data with that of other owners, pause this, or begin now
 ///
@@ -24,6 +31,15 @@ pub struct Repair {
     /// What every node has to do
     #[arg(value_enum, default_value_t = Change::Status)]
     change: Change,
+    /// Show and wait for the proof of this bucket alone. Nodes always compare all buckets together
+    bucket: Option<String>,
+    /// Show for each slice as of when its owners are proven equal. A slice is the keys of a partition with the same n
+    #[arg(long)]
+    slices: bool,
+    /// Wait until all owners are proven equal as of the start of this command. What holds that up is named on
+    /// standard error
+    #[arg(long)]
+    wait: bool,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -60,16 +76,96 @@ struct Member {
     error: Option<String>,
 }
 
+#[derive(Serialize)]
+struct Report {
+    members: Vec<Member>,
+    #[serde(flatten)]
+    equality: Equality,
+}
+
 impl Repair {
     pub fn run(self, target: &Target, format: Option<Format>) -> Result<(), Failure> {
-        let change = self.change.request();
-        connection::block_on(async {
-            let request = async |client: cartwheel_client::Client| client.repair(change).await;
-            let replies = members::ask_each(target, request).await?;
-            let members: Vec<_> = replies.into_iter().map(Member::from).collect();
-            output::show(format, &members, |members| as_text(members))?;
-            Ok(())
+        let report = connection::block_on(self.ask(target))?;
+        Ok(output::show(format, &report, |report| {
+            report.as_text(self.slices)
+        })?)
+    }
+
+    async fn ask(&self, target: &Target) -> Result<Report, Failure> {
+        if self.bucket.is_some() && matches!(self.change, Change::Pause | Change::Resume) {
+            return Err(UsageError::PauseOfBucket.into());
+        }
+        let (n, began) = (self.n(target).await?, Instant::now());
+        let mut report = Report::ask(target, self.change.request(), n).await?;
+        let (mut waited, mut told) = (Duration::ZERO, BTreeSet::new());
+        while self.wait && !report.is_equal_within(waited) {
+            let news = report
+                .obstacles()
+                .filter(|(between, _)| told.insert(*between));
+            news.for_each(|(_, obstacle)| output::note(&format!("waiting: {obstacle}")));
+            tokio::time::sleep(POLL).await;
+            // Before the request: the ages in its replies are from a later time.
+            waited = began.elapsed();
+            report = Report::ask(target, None, n).await?;
+        }
+        Ok(report)
+    }
+
+    /// The n of the bucket, if one is named.
+    async fn n(&self, target: &Target) -> Result<Option<u8>, Failure> {
+        let Some(name) = &self.bucket else {
+            return Ok(None);
+        };
+        let buckets = target.connect().await?.buckets().await?;
+        let bucket = buckets.iter().find(|bucket| bucket.name == *name);
+        let unknown = || UsageError::NoBucket { name: name.clone() };
+        Ok(Some(bucket.ok_or_else(unknown)?.n))
+    }
+}
+
+impl Report {
+    async fn ask(
+        target: &Target,
+        change: Option<RepairChange>,
+        n: Option<u8>,
+    ) -> Result<Self, Failure> {
+        let request = async |client: cartwheel_client::Client| client.repair(change).await;
+        let replies = members::ask_each(target, request).await?;
+        let members: Vec<_> = replies.into_iter().map(Member::from).collect();
+        let repairs = members.iter().flat_map(|member| &member.repair);
+        let proofs = repairs.flat_map(|repair| &repair.slices).copied();
+        let proofs = proofs.filter(|proof| n.is_none_or(|n| proof.n == n));
+        let all_replied = members.iter().all(|member| member.repair.is_some());
+        let equality = Equality::new(proofs, all_replied);
+        Ok(Self { members, equality })
+    }
+
+    fn is_equal_within(&self, time: Duration) -> bool {
+        let age = self.equality.equal_ms.map(Duration::from_millis);
+        age.is_some_and(|age| age < time)
+    }
+
+    /// What holds comparisons up, by member and peer.
+    fn obstacles(&self) -> impl Iterator<Item = ((NodeId, NodeId), String)> {
+        self.members.iter().flat_map(|member| {
+            let node = member.node;
+            let peers = member.repair.iter().flat_map(|repair| &repair.peers);
+            let failed = peers.filter_map(move |PeerComparisons { peer, error, .. }| {
+                Some((
+                    (node, *peer),
+                    format!("{node} with {peer}: {}", error.as_ref()?),
+                ))
+            });
+            failed.chain(note(member).map(|note| ((node, node), note)))
         })
+    }
+
+    fn as_text(&self, with_slices: bool) -> String {
+        let slices = with_slices.then(|| self.equality.table());
+        let parts = slices
+            .into_iter()
+            .chain([as_text(&self.members), self.equality.summary()]);
+        parts.collect::<Vec<_>>().join("\n")
     }
 }
 
@@ -109,15 +205,12 @@ fn is_complete(member: &Member) -> bool {
 }
 
 fn cells(node: NodeId, comparisons: &PeerComparisons) -> [String; HEADINGS.len()] {
-    let complete = comparisons.complete_ms.map(Duration::from_millis);
+    let complete = comparisons.complete_ms;
     let error = comparisons.error.as_deref();
     [
         node.to_string(),
         comparisons.peer.to_string(),
-        complete.map_or_else(
-            || "not yet".to_owned(),
-            |ago| format!("{} ago", HumanDuration(ago)),
-        ),
+        ago(complete),
         comparisons.received.to_string(),
         match complete {
             None if error.is_none() => "-",
@@ -139,7 +232,7 @@ fn note(member: &Member) -> Option<String> {
     } = member.repair.as_ref()?;
     let pause = is_paused.then(|| format!("{node}: paused; `cartwheel repair resume` goes on"));
     let rebuild = (*missing_slices > 0).then(|| {
-        format!("{node}: its store is new or an old copy: {missing_slices} slices have to be merged from other owners before it replies to reads of them")
+        format!("{node}: its store is new or an old copy: {missing_slices} slices have to be merged from other owners before it replies to reads of them; `cartwheel status` shows the progress")
     });
     let notes: Vec<String> = pause.into_iter().chain(rebuild).collect();
     (!notes.is_empty()).then(|| notes.join("\n"))
@@ -155,12 +248,14 @@ mod tests {
             peer: NodeId(peer),
             complete_ms,
             received: 7,
+            compared: 30,
             error: error.map(str::to_owned),
         };
         let repair = RepairDescription {
             node: NodeId(1),
             is_paused: true,
             missing_slices: 12,
+            slices: Vec::new(),
             peers: vec![
                 peer(2, Some(3000), None),
                 peer(3, None, Some("the link is down")),

@@ -114,7 +114,7 @@ pub use cartwheel::message::Message;
 pub use cartwheel::message::client::{
     CountersDescription, Explain, ExplainEvent, ExplainStep, HintsDescription, HintsForOwner,
     Located, MemberDescription, PeerComparisons, PeerStatus, RepairChange, RepairDescription,
-    RequestError, RingDescription, ShardStatus, StatusDescription,
+    RequestError, RingDescription, ShardStatus, SliceProof, StatusDescription,
 };
 pub use cartwheel::node::{ClusterId, NodeId, StoreId};
 pub use cartwheel::quorum::QuorumKind;

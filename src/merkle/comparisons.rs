@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::handoff::Delivered;
-use crate::message::client::{PeerComparisons, RepairChange, RepairDescription};
+use crate::message::client::{PeerComparisons, RepairChange, RepairDescription, SliceProof};
 use crate::node::NodeId;
 use crate::time::{Moment, WallTime};
 
@@ -15,6 +15,8 @@ pub struct Compared {
     pub as_of: WallTime,
     /// Nodes whose records were compared.
     pub nodes: u64,
+    /// Own records in these nodes.
+    pub compared: u64,
     /// Records that this node lacked.
     pub records: u64,
     /// Those that it could not store.
@@ -51,6 +53,7 @@ struct OfPeer {
     /// The peer's time of the last complete one.
     as_of: Option<WallTime>,
     received: u64,
+    compared: u64,
     error: Option<String>,
 }
 
@@ -117,6 +120,7 @@ impl Comparisons {
         let failed = match outcome {
             Ok(found) => {
                 of_peer.received += found.records - found.failed;
+                of_peer.compared += found.compared;
                 let Compared { failed, unread, .. } = found;
                 if failed + unread == 0 {
                     of_peer.as_of = Some(found.as_of);
@@ -132,19 +136,26 @@ impl Comparisons {
     }
 
     /// The comparisons at this time, of a store that lacks so many slices.
-    pub fn describe(&self, now: Moment, missing_slices: u64) -> RepairDescription {
+    pub fn describe(
+        &self,
+        now: Moment,
+        missing_slices: u64,
+        slices: Vec<SliceProof>,
+    ) -> RepairDescription {
         let of_peer = |(peer, of_peer): (&NodeId, &OfPeer)| PeerComparisons {
             peer: *peer,
             complete_ms: of_peer
                 .complete
                 .map(|started| now.since(started).as_millis() as u64),
             received: of_peer.received,
+            compared: of_peer.compared,
             error: of_peer.error.clone(),
         };
         RepairDescription {
             node: self.node,
             is_paused: self.is_paused,
             missing_slices,
+            slices,
             peers: self.peers.iter().map(of_peer).collect(),
         }
     }
@@ -187,7 +198,10 @@ mod tests {
         }
         comparisons.peers_are([3, 4].map(NodeId));
         comparisons.ended(NodeId(2), at(6), Ok(Compared::default()));
-        let described = comparisons.describe(at(10), 0).peers.into_iter();
+        let described = comparisons
+            .describe(at(10), 0, Vec::new())
+            .peers
+            .into_iter();
         let described: Vec<_> = described.map(|own| (own.peer, own.complete_ms)).collect();
         assert_eq!(described, [(NodeId(3), Some(5000)), (NodeId(4), None)]);
         let turns: Vec<_> = (0..3).filter_map(|_| comparisons.next_peer()).collect();
@@ -216,13 +230,14 @@ mod tests {
         let found = |failed| Compared {
             as_of: WallTime(7),
             nodes: 1,
+            compared: 9,
             records: 5,
             failed,
             unread: 0,
         };
         let mut described = |outcome, started| {
             comparisons.ended(NodeId(2), at(started), outcome);
-            let mut peers = comparisons.describe(at(10), 0).peers;
+            let mut peers = comparisons.describe(at(10), 0, Vec::new()).peers;
             peers.remove(0)
         };
         let complete = described(Ok(found(0)), 4);

@@ -151,6 +151,13 @@ impl Ring {
         self.layout.placement(slice.partition, slice.n)
     }
 
+    /// The owners of a slice but for one node.
+    pub fn other_owners(&self, slice: SliceId, node: NodeId) -> Vec<NodeId> {
+        let placement = self.placement(slice);
+        let others = placement.owners().iter().filter(|owner| **owner != node);
+        others.copied().collect()
+    }
+
     /// The least number of a slice's owners that acknowledge a write, whatever a request asks for.
     pub fn least_w(&self, slice: SliceId, owners: &[NodeId]) -> usize {
         self.least(slice, owners, |bucket| bucket.w)

@@ -29,7 +29,7 @@ pub use error::RequestError;
 pub use explain::{Explain, ExplainEvent, ExplainStep};
 pub use hints::{Hints, HintsDescription, HintsForOwner};
 pub use list::{List, Listed};
-pub use repair::{PeerComparisons, Repair, RepairChange, RepairDescription};
+pub use repair::{PeerComparisons, Repair, RepairChange, RepairDescription, SliceProof};
 pub use reply::ClientReply;
 pub use status::{
     ExtensionState, ExtensionStatus, Locate, Located, MemberDescription, PeerStatus, Ring,

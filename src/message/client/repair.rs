@@ -33,6 +33,22 @@ pub struct RepairDescription {
     pub missing_slices: u64,
     /// One entry for each other member.
     pub peers: Vec<PeerComparisons>,
+    /// One entry for each slice that the node owns.
+    pub slices: Vec<SliceProof>,
+}
+
+/// What the comparisons of one owner have proven of a slice.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SliceProof {
+    /// The partition.
+    pub partition: u16,
+    /// The n of its buckets.
+    pub n: u8,
+    /// The number of its owners: fewer than n in a small cluster, more while it moves.
+    pub owners: u8,
+    /// The node has everything that any other owner had so many milliseconds ago. `None` if that was not proven since
+    /// the node's start, or since the layout has changed.
+    pub complete_ms: Option<u64>,
 }
 
 /// The comparisons with one peer.
@@ -45,6 +61,8 @@ pub struct PeerComparisons {
     pub complete_ms: Option<u64>,
     /// Records received since the node's start.
     pub received: u64,
+    /// Own records that were read for a comparison since the node's start.
+    pub compared: u64,
     /// Why the last one was not complete.
     pub error: Option<String>,
 }

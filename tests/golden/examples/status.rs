@@ -9,7 +9,8 @@ use cartwheel::failure::PeerState;
 use cartwheel::message::client::{
     Counters, CountersDescription, ExtensionState, ExtensionStatus, Hints, HintsDescription,
     HintsForOwner, Locate, Located, MemberDescription, PeerComparisons, PeerStatus, Repair,
-    RepairChange, RepairDescription, Ring, RingDescription, ShardStatus, Status, StatusDescription,
+    RepairChange, RepairDescription, Ring, RingDescription, ShardStatus, SliceProof, Status,
+    StatusDescription,
 };
 use cartwheel::node::{NodeId, StoreId};
 
@@ -74,12 +75,14 @@ fn repair() -> RepairDescription {
         peer: NodeId(2),
         complete_ms: Some(1200),
         received: 7,
+        compared: 30,
         error: None,
     };
     let down = PeerComparisons {
         peer: NodeId(3),
         complete_ms: None,
         received: 0,
+        compared: 0,
         error: Some("the link is down".to_owned()),
     };
     RepairDescription {
@@ -87,6 +90,12 @@ fn repair() -> RepairDescription {
         is_paused: true,
         missing_slices: 12,
         peers: vec![up, down],
+        slices: vec![SliceProof {
+            partition: 255,
+            n: 2,
+            owners: 2,
+            complete_ms: Some(1200),
+        }],
     }
 }
 

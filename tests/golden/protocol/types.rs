@@ -20,7 +20,7 @@ use cartwheel::message::client::{
     HintsForOwner, LayoutCommit, LayoutHistory, LayoutPlan, LayoutStage, List, Listed, Locate,
     Located, MemberChange, MemberDescription, MemberShare, Outcomes, PeerComparisons, PeerStatus,
     PlannedLayout, Put, PutBatch, PutDone, QuorumOptions, Repair, RepairChange, RepairDescription,
-    RequestError, Ring, RingDescription, ShardStatus, Sibling, StagedChange, Status,
+    RequestError, Ring, RingDescription, ShardStatus, Sibling, SliceProof, StagedChange, Status,
     StatusDescription, TransferDescription, TransferWait, Transfers, TransfersDescription,
 };
 use cartwheel::message::hello::{Hello, Speaker, StoreState, Welcome};
@@ -99,6 +99,7 @@ fn structs() -> Vec<(&'static str, Shape)> {
         ShardStatus,
         Sibling,
         SiblingCounters,
+        SliceProof,
         Status,
         StoreAge,
         StatusDescription,
