@@ -34,8 +34,17 @@ pub async fn ask_each<T>(
     request: impl AsyncFn(Client) -> Result<T, Error>,
 ) -> Result<Vec<Reply<T>>, Failure> {
     let ring = target.connect().await?.ring().await?;
+    Ok(ask(target, ring.members, request).await)
+}
+
+/// Sends a request to each of these members.
+pub async fn ask<T>(
+    target: &Target,
+    members: Vec<MemberDescription>,
+    request: impl AsyncFn(Client) -> Result<T, Error>,
+) -> Vec<Reply<T>> {
     let patience = target.timeout().min(PATIENCE);
-    let asked = ring.members.into_iter().map(async |member| {
+    let asked = members.into_iter().map(async |member| {
         let builder = Client::builder().endpoints([&member.client]);
         let builder = builder.timeout(patience).connect_timeout(patience);
         let outcome = match builder.build().await {
@@ -44,5 +53,5 @@ pub async fn ask_each<T>(
         };
         Reply { member, outcome }
     });
-    Ok(join_all(asked).await)
+    join_all(asked).await
 }

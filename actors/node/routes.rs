@@ -52,7 +52,9 @@ impl Routes<'_> {
         HintStoreActor::routes(node, &self.mailboxes.hints.address(), &mut router);
         self.anti_entropy().routes(&mut router);
         self.transfers().routes(&mut router);
-        AntiEntropyActor::routes(node, &self.mailboxes.anti_entropy.address(), &mut router);
+        let comparing = self.mailboxes.anti_entropy.address();
+        AntiEntropyActor::routes(node, &comparing, &mut router);
+        self.anti_entropy().tombstone_routes(comparing, &mut router);
         GossipActor::routes(node, &self.mailboxes.gossip.address(), &mut router);
         ClockWatch::routes(&mut router, Arc::clone(&self.shards.clock));
         let cold = TABLE.iter().filter(|entry| entry.path == Path::Cold);

@@ -80,10 +80,10 @@ pub struct AntiEntropyParts {
 
 /// Compares the trees of this node with those of its peers.
 pub struct AntiEntropyActor {
-    parts: AntiEntropyParts,
+    pub(super) parts: AntiEntropyParts,
     pace: DeliveryPace,
     comparisons: Comparisons,
-    forgetting: Forgetting,
+    pub(super) forgetting: Forgetting,
     closing: Closing,
     proofs: Proofs,
     /// The view of the layout and the peers with which the last three began.

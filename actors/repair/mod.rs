@@ -9,6 +9,7 @@ mod pulls;
 mod record_pulls;
 mod scrub;
 mod strays;
+mod tombstones;
 mod trees;
 
 pub use anti_entropy::{AntiEntropyActor, AntiEntropyParts};

@@ -1,5 +1,7 @@
 //! `cartwheel explain BUCKET KEY`.
 
+mod tombstones;
+
 use std::ffi::OsString;
 
 use bytes::Bytes;
@@ -15,12 +17,13 @@ use crate::failure::Failure;
 use crate::output::{self, Format};
 use crate::request_options::RequestOptions;
 use crate::tokens;
+use tombstones::{Kept, ask_owners};
 
 /// Read a key and show how the request was processed
 ///
 /// Shows the replicas that got the request, their replies with times and dots, stale replicas, and
-/// requests to further replicas because one was slow. With --put, the same for a write. The exit code
-/// is 1 if the key does not exist.
+/// requests to further replicas because one was slow. With --put, the same for a write. For a deleted key,
+/// also why its owners still keep a tombstone. The exit code is 1 if the key does not exist.
 #[derive(Debug, Args)]
 pub struct Explain {
     /// Bucket name
@@ -44,6 +47,8 @@ struct Report {
     owners: Vec<NodeId>,
     required: u8,
     events: Vec<Event>,
+    /// One entry for each owner if the key does not exist.
+    tombstones: Vec<Kept>,
 }
 
 #[derive(Serialize)]
@@ -61,7 +66,11 @@ impl Explain {
         let key = tokens::word(self.key.clone());
         let (account, is_absent) = connection::block_on(self.ask(target, &key))?;
         let account = account.ok_or(Failure::NotExplained)?;
-        output::show(format, &Report::from(*account), as_text)?;
+        let mut report = Report::from(*account);
+        if is_absent {
+            report.tombstones = connection::block_on(ask_owners(target, &self.bucket, &key))?;
+        }
+        output::show(format, &report, as_text)?;
         if is_absent {
             Err(Failure::not_found(self.bucket, &key, format))
         } else {
@@ -103,6 +112,7 @@ impl From<Account> for Report {
             owners: account.owners,
             required: account.required,
             events: account.events.into_iter().map(Event::from).collect(),
+            tombstones: Vec::new(),
         }
     }
 }
@@ -154,12 +164,14 @@ fn as_text(report: &Report) -> String {
     let owners: Vec<String> = report.owners.iter().map(ToString::to_string).collect();
     let forwarded = report.forwarded_by;
     let forwarded = forwarded.map_or(String::new(), |node| format!(", forwarded by {node}"));
+    let tombstones: Vec<_> = report.tombstones.iter().flat_map(Kept::lines).collect();
     format!(
-        "coordinator {}{forwarded}, partition {}, epoch {}, owners {}, {} required\n{table}",
+        "coordinator {}{forwarded}, partition {}, epoch {}, owners {}, {} required\n{table}\n{}",
         report.coordinator,
         report.partition,
         report.epoch,
         owners.join(" "),
         report.required,
+        tombstones.join("\n"),
     )
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cartwheel::message::client::{Locate, Located};
+use cartwheel::message::client::{Locate, Located, Tombstone, TombstoneDescription};
 
 use crate::attempts::Effect;
 use crate::batch::{DeleteBatch, DeleteItem, GetBatch, PutBatch, PutItem};
@@ -92,6 +92,17 @@ impl Bucket {
     /// Returns the partition and the owners of a key.
     pub async fn locate(&self, key: impl AsRef<[u8]>) -> Result<Located, Error> {
         let message = Locate {
+            bucket: self.name.to_string(),
+            key: Bytes::copy_from_slice(key.as_ref()),
+        };
+        let shared = self.client.shared();
+        let time = shared.time(None);
+        shared.exchange().ask(&message, Effect::Read, time).await
+    }
+
+    /// Returns why one of the nodes still has the record of a deleted key.
+    pub async fn tombstone(&self, key: impl AsRef<[u8]>) -> Result<TombstoneDescription, Error> {
+        let message = Tombstone {
             bucket: self.name.to_string(),
             key: Bytes::copy_from_slice(key.as_ref()),
         };

@@ -115,6 +115,7 @@ pub use cartwheel::message::client::{
     CountersDescription, Explain, ExplainEvent, ExplainStep, HintsDescription, HintsForOwner,
     Located, MemberDescription, PeerComparisons, PeerStatus, RepairChange, RepairDescription,
     RequestError, RingDescription, ShardStatus, SliceProof, StatusDescription,
+    TombstoneDescription, TombstoneWait,
 };
 pub use cartwheel::node::{ClusterId, NodeId, StoreId};
 pub use cartwheel::quorum::QuorumKind;

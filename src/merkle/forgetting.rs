@@ -8,6 +8,8 @@
 //! it has replaced, against other attempts of theirs, which no clock knows. Such an attempt is in flight for a
 //! limited time, or a fallback holds it, or an owner does: the three steps rule them out, in this order.
 
+mod waits;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -21,6 +23,8 @@ use crate::store::{SliceId, StoredKey};
 use crate::time::Moment;
 use crate::version::Record;
 
+pub use waits::KeptTombstone;
+
 /// The steps from a floor to what may be forgotten. A peer that is away holds them up.
 #[derive(Debug)]
 pub struct Forgetting {
@@ -29,6 +33,8 @@ pub struct Forgetting {
     peers: BTreeSet<NodeId>,
     /// The last clocks of each peer.
     reported: BTreeMap<NodeId, SliceClocks>,
+    /// The slices of which each peer had records in place of an owner.
+    stands_in: BTreeMap<NodeId, BTreeSet<SliceId>>,
     /// The floors of the slices that have passed all steps so far.
     candidates: SliceClocks,
     step: Step,
@@ -51,6 +57,7 @@ impl Forgetting {
             write_life,
             peers: peers.into_iter().collect(),
             reported: BTreeMap::new(),
+            stands_in: BTreeMap::new(),
             candidates: SliceClocks::new(),
             step: Step::Aging(Moment::default()),
         }
@@ -101,6 +108,7 @@ impl Forgetting {
             }
         }
         self.reported.insert(peer, exchanged.clocks);
+        self.stands_in.insert(peer, exchanged.stands_in);
         if self.candidates.is_empty() {
             self.candidates = floors(&exchanged.own, &self.reported, others);
             self.step = Step::Aging(began.after(self.write_life));
@@ -125,7 +133,8 @@ mod tests {
     use super::super::SliceClock;
     use super::*;
     use crate::key::PartitionId;
-    use crate::version::{Dot, Origin};
+    use crate::message::client::TombstoneWait;
+    use crate::version::{Dot, History, Origin};
 
     const SLICE: SliceId = SliceId {
         partition: PartitionId(1),
@@ -209,5 +218,54 @@ mod tests {
             assert_eq!(node.rounds(&held_up), None);
             assert!(node.rounds(&exchanged(7)).is_some());
         }
+    }
+
+    #[test]
+    fn a_tombstone_names_each_step_that_it_waits_for() {
+        let (mut node, mut history) = (Node::new(), History::new());
+        let dot = Dot {
+            origin: Origin(1),
+            counter: 7,
+        };
+        history.insert(dot);
+        let tombstone = KeptTombstone {
+            node: NodeId(1),
+            others: vec![NodeId(2), NodeId(3)],
+            slice: SLICE,
+            clock: SliceClock::clone(&clocks(7)[&SLICE]),
+            history,
+        };
+        let waits = |node: &Node, forgettable| {
+            let now = Moment::default().after(Duration::from_secs(node.1));
+            node.0.waits_of(&tombstone, &clocks(forgettable), now)
+        };
+        node.exchange(2, exchanged(7));
+        node.exchange(3, exchanged(5));
+        let (owner, counter) = (NodeId(3), 5);
+        assert_eq!(
+            waits(&node, 0),
+            [TombstoneWait::Clock {
+                owner,
+                dot,
+                counter
+            }]
+        );
+        let stands_in = BTreeSet::from([SLICE]);
+        node.exchange(
+            3,
+            Exchanged {
+                stands_in,
+                ..exchanged(7)
+            },
+        );
+        assert_eq!(waits(&node, 0), [TombstoneWait::Fallback { node: owner }]);
+        node.exchange(3, exchanged(7));
+        assert_eq!(
+            waits(&node, 0),
+            [TombstoneWait::WriteLife { left_ms: 40_000 }]
+        );
+        (0..4).for_each(|_| _ = node.exchange(2, exchanged(7)));
+        assert_eq!(waits(&node, 0), [TombstoneWait::Comparison { peer: owner }]);
+        assert_eq!(waits(&node, 7), [TombstoneWait::Scrub]);
     }
 }

@@ -49,7 +49,7 @@ pub use descent::{Descent, Ended, Found};
 pub use exchange::{Exchange, Exchanged};
 pub use floor::{SliceClocks, common_clock};
 pub use forest::{Forest, Replaced};
-pub use forgetting::Forgetting;
+pub use forgetting::{Forgetting, KeptTombstone};
 pub use leaf_key::LeafKey;
 pub use leaf_load::LeafLoad;
 pub use node::TreeNode;

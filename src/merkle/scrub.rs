@@ -63,7 +63,8 @@ impl Scrubbed {
         if record.is_settled(covers) || record.has_settled_ghosts(covers) {
             self.forgettable.push(key);
         } else if is_tombstone || !ghosts.is_empty() || record.history().len() > COUNTERS_KEPT_MAX {
-            self.awaited.extend(record.history().beyond(covers));
+            let beyond = record.history().beyond(covers);
+            self.awaited.extend(beyond.map(|dot| dot.origin));
         }
     }
 }

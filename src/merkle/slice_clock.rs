@@ -21,6 +21,11 @@ impl SliceClock {
         up_to.is_some_and(|up_to| dot.counter <= *up_to)
     }
 
+    /// The counter up to which the dots of an origin were processed; zero if none was.
+    pub fn up_to(&self, origin: Origin) -> u64 {
+        self.0.get(&origin).copied().unwrap_or(0)
+    }
+
     /// Adds every dot of the origin up to the counter.
     pub fn cover(&mut self, Dot { origin, counter }: Dot) {
         let up_to = self.0.entry(origin).or_default();

@@ -39,7 +39,7 @@ use client::{
     CountersDescription, Delete, DeleteBatch, Deleted, Get, GetBatch, Got, Hints, HintsDescription,
     LayoutCommit, LayoutHistory, LayoutPlan, LayoutStage, List, Listed, Locate, Located, Outcomes,
     PlannedLayout, Put, PutBatch, PutDone, Repair, RepairDescription, Ring, RingDescription,
-    Status, StatusDescription, Transfers, TransfersDescription,
+    Status, StatusDescription, Tombstone, TombstoneDescription, Transfers, TransfersDescription,
 };
 use clock::{ClockQuery, ClockReading};
 use hello::{Hello, Welcome};

@@ -33,6 +33,7 @@ macro_rules! with_messages {
             43 LayoutStage => ClusterDescription: Client Cold Read;
             44 LayoutHistory => Vec<EpochRecord>: Client Cold Read;
             45 Transfers => TransfersDescription: Client Cold Read;
+            46 Tombstone => TombstoneDescription: Client Cold Read;
             64 ReplicaPut => ReplicaStored: Node Hot Write;
             65 ReplicaGet => ReplicaGot: Node Hot Read;
             66 Forward => Forwarded: Node Hot Write;

@@ -79,12 +79,12 @@ impl History {
         self.beyond(covers).next().is_none()
     }
 
-    /// The origins with a counter or a single dot that is not covered.
-    pub fn beyond(&self, covers: impl Fn(Dot) -> bool) -> impl Iterator<Item = Origin> {
+    /// The counters and single dots that are not covered.
+    pub fn beyond(&self, covers: impl Fn(Dot) -> bool) -> impl Iterator<Item = Dot> {
         let counters = self.covered();
         let counters = counters.map(|(origin, counter)| Dot { origin, counter });
         let dots = counters.chain(self.dots());
-        dots.filter(move |dot| !covers(*dot)).map(|dot| dot.origin)
+        dots.filter(move |dot| !covers(*dot))
     }
 
     /// The number of counters and single dots.

@@ -33,6 +33,7 @@ mod resized;
 mod resumed_import;
 mod standard_streams;
 mod start_and_stop;
+mod tombstones;
 mod transfer;
 mod transfer_edges;
 mod transfer_failures;

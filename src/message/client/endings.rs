@@ -2,7 +2,7 @@
 
 use super::{
     BucketCreate, Cluster, Delete, DeleteBatch, Get, GetBatch, LayoutCommit, LayoutPlan,
-    LayoutStage, List, Locate, Put, PutBatch, RequestError,
+    LayoutStage, List, Locate, Put, PutBatch, RequestError, Tombstone,
 };
 use crate::message::hello::Hello;
 use crate::message::{Kind, Message};
@@ -33,7 +33,11 @@ impl RequestError {
             Self::ContextRequired | Self::ClockOff { .. } | Self::NotStored { .. } => writes(kind),
             Self::NotServing { .. } => writes(kind) || kind == Hello::KIND,
             Self::StoreFailed { .. } => {
-                writes(kind) || matches!(kind, BucketCreate::KIND | LayoutCommit::KIND)
+                writes(kind)
+                    || matches!(
+                        kind,
+                        BucketCreate::KIND | LayoutCommit::KIND | Tombstone::KIND
+                    )
             }
             Self::LayoutRefused { .. } => {
                 matches!(
@@ -68,7 +72,10 @@ fn writes(kind: Kind) -> bool {
 }
 
 fn names_a_key(kind: Kind) -> bool {
-    matches!(kind, Get::KIND | Put::KIND | Delete::KIND | Locate::KIND)
+    matches!(
+        kind,
+        Get::KIND | Put::KIND | Delete::KIND | Locate::KIND | Tombstone::KIND
+    )
 }
 
 fn is_of_batches(kind: Kind) -> bool {

@@ -13,6 +13,7 @@ mod repair;
 mod reply;
 mod retry;
 mod status;
+mod tombstone;
 mod transfers;
 
 pub use bucket::{BucketCreate, BucketDescription, BucketList};
@@ -35,4 +36,5 @@ pub use status::{
     ExtensionState, ExtensionStatus, Locate, Located, MemberDescription, PeerStatus, Ring,
     RingDescription, ShardStatus, Status, StatusDescription,
 };
+pub use tombstone::{Tombstone, TombstoneDescription, TombstoneWait};
 pub use transfers::{TransferDescription, TransferWait, Transfers, TransfersDescription};

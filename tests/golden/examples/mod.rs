@@ -11,6 +11,7 @@ mod layout;
 mod membership;
 mod replica;
 mod status;
+mod tombstone;
 mod tree;
 #[cfg(test)]
 mod variants;
@@ -58,6 +59,7 @@ pub fn all() -> Vec<Example> {
     all.extend(bucket::examples());
     all.extend(status::examples());
     all.extend(replica::examples());
+    all.extend(tombstone::examples());
     all.extend(tree::examples());
     all.extend(clock::examples());
     all.extend(membership::examples());

@@ -21,7 +21,8 @@ use cartwheel::message::client::{
     Located, MemberChange, MemberDescription, MemberShare, Outcomes, PeerComparisons, PeerStatus,
     PlannedLayout, Put, PutBatch, PutDone, QuorumOptions, Repair, RepairChange, RepairDescription,
     RequestError, Ring, RingDescription, ShardStatus, Sibling, SliceProof, StagedChange, Status,
-    StatusDescription, TransferDescription, TransferWait, Transfers, TransfersDescription,
+    StatusDescription, Tombstone, TombstoneDescription, TombstoneWait, TransferDescription,
+    TransferWait, Transfers, TransfersDescription,
 };
 use cartwheel::message::hello::{Hello, Speaker, StoreState, Welcome};
 use cartwheel::message::{Kind, TABLE};
@@ -103,6 +104,8 @@ fn structs() -> Vec<(&'static str, Shape)> {
         Status,
         StoreAge,
         StatusDescription,
+        Tombstone,
+        TombstoneDescription,
         TransferDescription,
         Transfers,
         TransfersDescription,
@@ -138,6 +141,7 @@ fn enums() -> Vec<(&'static str, Shape, VariantShape)> {
         Speaker,
         StagedChange,
         StoreState,
+        TombstoneWait,
         TransferWait
     ];
     type Either = Result<Got, RequestError>;
