@@ -165,11 +165,17 @@ pub enum PlantedBug {
     CountZonesTogether = 76,
     /// A replaced write leaves no ghost, though other attempts of it may exist.
     DropGhostsAtOnce = 77,
+    /// A record is taken however long it was in flight, though its origin may be closed by now.
+    CloseWithoutTheFence = 78,
+    /// A node joins the clock that its peer has at the end of an exchange.
+    JoinTheClockOfTheEnd = 79,
+    /// An exchange keeps a value that the peer has processed and lacks.
+    KeepTheCovered = 80,
 }
 
 impl PlantedBug {
     /// Every bug with its name.
-    pub const ALL: [(&'static str, Self); 77] = [
+    pub const ALL: [(&'static str, Self); 80] = [
         ("acknowledge-before-write", Self::AcknowledgeBeforeWrite),
         ("skip-the-overlay", Self::SkipTheOverlay),
         ("reuse-an-origin", Self::ReuseAnOrigin),
@@ -253,6 +259,9 @@ impl PlantedBug {
         ("admit-the-lost", Self::AdmitTheLost),
         ("count-the-lost", Self::CountTheLost),
         ("drop-ghosts-at-once", Self::DropGhostsAtOnce),
+        ("close-without-the-fence", Self::CloseWithoutTheFence),
+        ("join-the-clock-of-the-end", Self::JoinTheClockOfTheEnd),
+        ("keep-the-covered", Self::KeepTheCovered),
     ];
 
     /// The bug with this name.

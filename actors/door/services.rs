@@ -6,6 +6,7 @@ use std::time::Duration;
 use actix::Addr;
 use bytes::Bytes;
 use cartwheel::extension::Kinds;
+use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::limits::{ANSWER_FRAME_LEN_MAX, MESSAGE_LEN_MAX};
 use cartwheel::message::Kind;
 use cartwheel::message::client::RequestError;
@@ -72,7 +73,7 @@ impl Services {
     pub fn check_age(&self, sent: WallTime) -> Result<(), ReplicaError> {
         let age_ms = self.cluster_clock.now().0.saturating_sub(sent.0);
         let life_ms = self.record_life.as_millis() as u64;
-        match age_ms > life_ms {
+        match age_ms > life_ms && !failpoints::is_planted(PlantedBug::CloseWithoutTheFence) {
             true => Err(ReplicaError::Late { age_ms, life_ms }),
             false => Ok(()),
         }

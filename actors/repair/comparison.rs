@@ -103,6 +103,9 @@ impl AntiEntropyParts {
                 }
                 Found::Nothing => {
                     found.unread = exchange.descent.unread();
+                    if failpoints::is_planted(PlantedBug::JoinTheClockOfTheEnd) {
+                        exchange = self.begin(peer, complete_as_of).await?;
+                    }
                     let exchanged = exchange.finish();
                     self.join_clocks(&exchanged.complete, &exchanged.own_origins);
                     return Ok((found, exchanged));

@@ -72,6 +72,11 @@ pub enum Fault {
     Hold(Vec<Pair>),
     /// One hold between these hosts ends. What has waited arrives when no other hold or cut lasts.
     Release(Vec<Pair>),
+    /// What the first of these hosts sends waits, on the connections that it has opened to the second. New
+    /// connections work, and so do those of the second.
+    Stall(Vec<Pair>),
+    /// What has waited on stalled connections arrives.
+    Unstall(Vec<Pair>),
     /// A message between these hosts takes up to so long, each a random time.
     SlowLinks(Vec<Pair>, Duration),
     /// One slowness of that length between these hosts ends.
@@ -151,6 +156,8 @@ impl Fault {
             Self::MendOneWay(_) => "mend one way",
             Self::Hold(_) => "hold",
             Self::Release(_) => "release",
+            Self::Stall(_) => "stall",
+            Self::Unstall(_) => "unstall",
             Self::SlowLinks(..) => "slow links",
             Self::SpeedUpLinks(..) => "speed up links",
             Self::Wipe(_) => "wipe",
@@ -200,6 +207,8 @@ impl Fault {
             | Self::Mend(pairs)
             | Self::MendOneWay(pairs)
             | Self::Hold(pairs)
+            | Self::Stall(pairs)
+            | Self::Unstall(pairs)
             | Self::SlowLinks(pairs, _)
             | Self::SpeedUpLinks(pairs, _)
             | Self::Release(pairs) => {

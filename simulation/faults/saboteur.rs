@@ -125,6 +125,8 @@ impl Saboteur {
             Fault::MendOneWay(pairs) => self.link(sim, pairs, LinkFault::MendOneWay),
             Fault::Hold(pairs) => self.link(sim, pairs, LinkFault::Hold),
             Fault::Release(pairs) => self.link(sim, pairs, LinkFault::Release),
+            Fault::Stall(pairs) => each(pairs, |a, b| self.wires.stall(a, b, true)),
+            Fault::Unstall(pairs) => each(pairs, |a, b| self.wires.stall(a, b, false)),
             Fault::SlowLinks(pairs, latency) => self.link(sim, pairs, LinkFault::Slow(*latency)),
             Fault::SpeedUpLinks(pairs, latency) => {
                 self.link(sim, pairs, LinkFault::SpeedUp(*latency));

@@ -31,7 +31,7 @@ impl Wires {
                 // A fault that began while the request was on its way has taken it along.
                 if connected.is_ok() || !attempt.is_lost() {
                     attempt.end(&connected);
-                    return self.end(connected?);
+                    return self.end(connected?, false);
                 }
             }
             sleep(wait).await;

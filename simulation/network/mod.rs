@@ -71,7 +71,7 @@ impl Listener for Doorway {
     fn accept(&mut self) -> LocalBoxFuture<'_, io::Result<Box<dyn Arriving>>> {
         Box::pin(async move {
             let (stream, address) = self.listener.accept().await?;
-            let wire = self.wires.end(stream)?;
+            let wire = self.wires.end(stream, true)?;
             Ok(Box::new(Arrived(wire, address.ip())) as Box<dyn Arriving>)
         })
     }

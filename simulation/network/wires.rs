@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::task::{Context, Poll};
 
@@ -61,6 +61,10 @@ pub(super) struct Counts {
 /// How much more an end takes before it is broken.
 struct Cut {
     left: AtomicUsize,
+    /// Whether the other host has opened the connection.
+    is_accepted: bool,
+    /// Whether what has arrived stays unread.
+    is_stalled: AtomicBool,
     reader: AtomicWaker,
     writer: AtomicWaker,
     shared: Arc<Shared>,
@@ -68,10 +72,12 @@ struct Cut {
 
 impl Wires {
     /// One end of a connection, as the host has it that calls.
-    pub(super) fn end(&self, stream: TcpStream) -> io::Result<Wire> {
+    pub(super) fn end(&self, stream: TcpStream, is_accepted: bool) -> io::Result<Wire> {
         let ends = (host(stream.local_addr()?)?, host(stream.peer_addr()?)?);
         let cut = Arc::new(Cut {
             left: AtomicUsize::new(WHOLE),
+            is_accepted,
+            is_stalled: AtomicBool::new(false),
             reader: AtomicWaker::new(),
             writer: AtomicWaker::new(),
             shared: Arc::clone(&self.shared),
@@ -109,6 +115,15 @@ impl Wires {
         }
     }
 
+    /// Stalls what a host sends over the connections that it has opened to another one, or ends that.
+    pub(crate) fn stall(&self, from: &str, to: &str, is_stalled: bool) {
+        let ends = (to.to_owned(), from.to_owned());
+        let cuts = self.shared.ends().get(&ends).cloned();
+        let cuts = cuts.iter().flatten().filter_map(Weak::upgrade);
+        cuts.filter(|cut| cut.is_accepted)
+            .for_each(|cut| cut.stall(is_stalled));
+    }
+
     /// Nothing breaks any more that has not yet.
     pub(crate) fn mend(&self) {
         for cut in self
@@ -118,6 +133,7 @@ impl Wires {
             .flatten()
             .filter_map(Weak::upgrade)
         {
+            cut.stall(false);
             if !cut.is_broken() {
                 cut.left.store(WHOLE, Ordering::Relaxed);
             }
@@ -165,6 +181,12 @@ impl Cut {
 
     fn is_broken(&self) -> bool {
         self.left() == 0
+    }
+
+    fn stall(&self, is_stalled: bool) {
+        if self.is_stalled.swap(is_stalled, Ordering::Relaxed) {
+            self.reader.wake();
+        }
     }
 
     fn now(&self) {
@@ -218,6 +240,9 @@ impl AsyncRead for Wire {
     ) -> Poll<io::Result<()>> {
         self.cut.reader.register(context.waker());
         self.takes()?;
+        if self.cut.is_stalled.load(Ordering::Relaxed) {
+            return Poll::Pending;
+        }
         Pin::new(&mut self.stream).poll_read(context, buffer)
     }
 }

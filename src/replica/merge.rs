@@ -83,7 +83,7 @@ pub(super) fn merge(
     }
     let ended = record.ended_writes(|dot| ours.has_ended(dot));
     other.settle(|dot| ours.has_taken(&record, dot));
-    if let Some(theirs) = theirs {
+    if let Some(theirs) = theirs.filter(|_| !failpoints::is_planted(PlantedBug::KeepTheCovered)) {
         record.drop_obsolete(&other, |dot| theirs.covers(dot));
         record.settle(|dot| theirs.covers(dot) && !other.history().knows(dot.origin));
     }

@@ -24,7 +24,16 @@ enum Shown {
 use Shown::{By, In};
 
 /// Each bug, and what shows it soonest.
-const BUGS: [(PlantedBug, Shown); 77] = [
+const BUGS: [(PlantedBug, Shown); 80] = [
+    (
+        PlantedBug::KeepTheCovered,
+        In(cases::clocks::of_a_backup_from_before_a_forgotten_delete),
+    ),
+    (PlantedBug::JoinTheClockOfTheEnd, By(THREE_NODES)),
+    (
+        PlantedBug::CloseWithoutTheFence,
+        In(cases::clocks::of_an_origin_with_a_write_in_flight),
+    ),
     (
         PlantedBug::DropGhostsAtOnce,
         In(cases::retries::of_a_replaced_value),

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::keys::{of_the_first_three, two_of_the_first_three};
 use cartwheel::config::Config;
+use cartwheel_client::RepairChange;
 use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, links, millis, secs};
 
 /// Node 2 misses a write, and node 3, which coordinates it, writes it to its disk only after they have compared.
@@ -130,6 +131,83 @@ pub fn of_an_origin_with_a_write_on_a_fallback(seed: u64) -> Simulation {
         .at(secs(7), Fault::Crash(vec![1]))
         .at(secs(8), Fault::Restart(vec![1, 2, 3]))
         .at(secs(40), Fault::Restart(vec![4, 5]))
+}
+
+/// A write of node 1 is in flight to both other owners, and node 1 loses its own record. The others close its origin
+/// for a deleted key. They would discard the write when it arrives, so they must not acknowledge it.
+pub fn of_an_origin_with_a_write_in_flight(seed: u64) -> Simulation {
+    let [key, deleted] = two_of_the_first_three(3);
+    let damaged = Fault::Corrupt {
+        node: 1,
+        key: key.as_str().into(),
+        at: seed as usize,
+    };
+    Simulation::from_seed(seed)
+        .named("clocks of an origin with a write in flight")
+        .configure(|config| {
+            forgetful(config);
+            config.links.idle_timeout_ms = 300_000;
+            config.coordination.silent_ms = 300_000;
+        })
+        .client("alice", move |cluster| async move {
+            let carts = cluster.client_of([1], 0).await.bucket();
+            cluster.until(secs(2)).await;
+            let put = carts.put(&deleted, "eggs").await?;
+            carts.delete(&deleted, put.context).await?;
+            cluster.until(millis(3_020)).await;
+            // The checker looks for the value if this succeeds.
+            let _ = carts.put(&key, "milk").timeout(secs(55)).await;
+            Ok(())
+        })
+        .client("operator", |cluster| async move {
+            cluster.until(millis(2_500)).await;
+            change_comparisons(&cluster, RepairChange::Pause).await?;
+            cluster.until(secs(4)).await;
+            let [key, _] = two_of_the_first_three(3);
+            // It fails for the corrupt record, and repairs that.
+            let _ = cluster
+                .client_of([2], 0)
+                .await
+                .bucket()
+                .get(&key)
+                .r(3)
+                .await;
+            change_comparisons(&cluster, RepairChange::Resume).await
+        })
+        .at(secs(3), Fault::Stall(links(&[1], &[2, 3])))
+        .at(millis(3_500), damaged)
+        .at(secs(40), Fault::Unstall(links(&[1], &[2, 3])))
+        .at_most(secs(120))
+}
+
+async fn change_comparisons(cluster: &Cluster, change: RepairChange) -> ClientResult {
+    for node in 1..=cluster.nodes() {
+        let client = cluster.client_of([node], 0).await;
+        client.unrecorded().repair(Some(change)).await?;
+    }
+    Ok(())
+}
+
+/// Node 3 is restored from a copy with a value whose delete all owners have forgotten. The key is written again later.
+pub fn of_a_backup_from_before_a_forgotten_delete(seed: u64) -> Simulation {
+    Simulation::from_seed(seed)
+        .named("clocks of a backup from before a forgotten delete")
+        .configure(forgetful)
+        .client("alice", |cluster| async move {
+            let carts = cluster.client_of([1], 4).await.bucket();
+            let put = carts.put("cart", "milk").w(3).await?;
+            cluster.until(secs(3)).await;
+            carts.delete("cart", put.context).await?;
+            cluster.until(secs(19)).await;
+            let counters = cluster.client().await.unrecorded().counters().await?;
+            assert!(counters.replicas.forgotten > 0);
+            cluster.until(secs(26)).await;
+            carts.get("cart").r(3).await?;
+            written_and_found(cluster, "cart".to_owned(), secs(28)).await
+        })
+        .at(secs(2), Fault::CopyDisk(3))
+        .at(secs(20), Fault::RollBack(3))
+        .at(secs(21), Fault::Restart(vec![3]))
 }
 
 /// Node 2 is cut off. It meets node 3 again two seconds before node 1.

@@ -4,6 +4,7 @@
 use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, links, millis, secs};
 
 use super::{set, values};
+use crate::cases::clocks;
 use crate::cases::keys::of_the_first_three;
 
 /// What node 1 writes waits on its way to node 3, which hears of its deletion by node 2.
@@ -117,4 +118,20 @@ fn an_origin_is_not_closed_while_a_fallback_that_is_away_holds_what_it_minted() 
         .at(secs(100), Fault::Restart(vec![4, 5]))
         .at_most(secs(220));
     report.run().assert_clean();
+}
+
+#[test]
+fn a_write_that_arrives_after_its_origin_was_closed_is_not_acknowledged() {
+    for seed in 1..=4 {
+        clocks::of_an_origin_with_a_write_in_flight(seed)
+            .run()
+            .assert_clean();
+    }
+}
+
+#[test]
+fn a_backup_brings_no_forgotten_delete_back_and_a_later_put_is_kept() {
+    clocks::of_a_backup_from_before_a_forgotten_delete(1)
+        .run()
+        .assert_clean();
 }

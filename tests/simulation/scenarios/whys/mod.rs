@@ -1,5 +1,4 @@
-//! The executions by which the rules of replication are explained, as far as the code goes; those
-//! that need what is not built yet are ignored, with the reason.
+//! The executions by which the rules of replication are explained.
 //!
 //! Those of last writer wins and of flow control (rules 8 and 11) are among the cases, with bugs
 //! that they show; those of layout epochs (rule 9) need layouts that change.
