@@ -54,6 +54,7 @@ mod panics;
 mod progress;
 mod report;
 mod run;
+mod settling;
 mod simulation;
 mod trace;
 

@@ -20,12 +20,13 @@ use crate::cluster::{
 use crate::convergence::{Alone, compare_owners, compare_unread, switch_off};
 use crate::dice::Dice;
 use crate::disk::Disk;
-use crate::faults::{Ledger, Saboteur, plan};
+use crate::faults::{Ledger, Replacements, Saboteur, plan};
 use crate::history::SharedHistory;
 use crate::network::{LATENCY_MAX, Wires};
 use crate::panics;
 use crate::progress::Progress;
 use crate::report::Report;
+use crate::settling::settle;
 use crate::simulation::Simulation;
 use crate::trace::Trace;
 
@@ -45,6 +46,9 @@ pub fn run(mut simulation: Simulation) -> Report {
     }
     let auditor = auditor(&mut sim, &simulation, &cluster);
     let ended = sabotage(&mut sim, &mut saboteur, auditor, &simulation);
+    if let Some(within) = simulation.settles_within.filter(|_| ended) {
+        settle(&mut sim, &mut saboteur, within);
+    }
     let length = sim.elapsed();
     drop(sim);
     saboteur.look(length);
@@ -153,6 +157,7 @@ fn saboteur(
         wires: cluster.wires.clone(),
         ledger: Ledger::new(placement, history.clone(), disks.clone()),
         disks,
+        replacements: Replacements::default(),
         history,
         given_up: GivenUp::default(),
         may_lose: simulation.may_lose.clone(),
@@ -212,13 +217,14 @@ fn in_zones(simulation: &Simulation) -> Configure {
     }
 }
 
-/// Who looks at everything in the end. Where records are destroyed it heals them meanwhile; elsewhere
+/// Who looks at everything in the end. Where records are destroyed it heals them meanwhile, unless that is
+/// left to one mechanism; elsewhere
 /// it has nothing to do until then, and each host costs as much as any other at every step.
 fn auditor(sim: &mut Sim<'static>, simulation: &Simulation, cluster: &Cluster) -> Option<Auditor> {
     let auditor = |name: &str| Auditor {
         cluster: cluster.named(name),
     };
-    if !simulation.mix.destroys() {
+    if !simulation.mix.destroys() || simulation.alone.is_some() {
         return Some(auditor(AUDITOR));
     }
     let (healer, auditor) = (auditor("healer"), auditor(AUDITOR));
@@ -296,7 +302,7 @@ fn has_hints(saboteur: &Saboteur, simulation: &Simulation) -> bool {
 /// Every key was read from all its owners, and every node knows the same members.
 fn compare(saboteur: &Saboteur) {
     compare_owners(saboteur, "at the end");
-    (1..=saboteur.history.borrow().nodes).for_each(|node| saboteur.check_trees(node));
+    (1..=saboteur.history.borrow().nodes).for_each(|node| saboteur.check_store(node));
     if !saboteur.members.agree() {
         saboteur
             .trace

@@ -74,6 +74,7 @@ pub struct Simulation {
     pub(crate) mix: Mix,
     pub(crate) at_most: Duration,
     pub(crate) converges_within: Option<Duration>,
+    pub(crate) settles_within: Option<Duration>,
     pub(crate) alone: Option<Alone>,
     pub(crate) strict: bool,
     pub(crate) step: Duration,
@@ -98,6 +99,7 @@ impl Simulation {
             mix: Mix::empty(),
             at_most: AT_MOST,
             converges_within: None,
+            settles_within: None,
             alone: None,
             strict: false,
             step: STEP,
@@ -232,6 +234,13 @@ impl Simulation {
     /// for the last look.
     pub fn converges_within(mut self, time: Duration) -> Self {
         self.converges_within = Some(time);
+        self
+    }
+
+    /// Within this time after the last look, the owners of every key have the same bytes, without tombstones or
+    /// ghosts, and no other node has any. It takes up to six times `repair.write_life_ms`, and the comparisons.
+    pub fn settles_within(mut self, time: Duration) -> Self {
+        self.settles_within = Some(time);
         self
     }
 

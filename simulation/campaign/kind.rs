@@ -30,6 +30,9 @@ const REST: Duration = secs(30);
 /// How long they go on.
 const WORK_AGAIN: Duration = secs(2);
 
+/// The time in which origins are closed there, and all tombstones and ghosts go.
+const SETTLING: Duration = secs(180);
+
 /// A kind of run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Kind {
@@ -108,6 +111,13 @@ pub const ANTI_ENTROPY_ALONE: Kind = Kind {
     changes_layout: false,
 };
 
+/// The same with disks that must not be trusted.
+pub const ANTI_ENTROPY_BAD_DISKS: Kind = Kind {
+    name: "anti-entropy on bad disks",
+    bad_disks: true,
+    ..ANTI_ENTROPY_ALONE
+};
+
 /// A new node joins, and others leave and join again, with all that goes wrong elsewhere.
 pub const CHANGING_LAYOUTS: Kind = Kind {
     name: "changing layouts",
@@ -126,7 +136,7 @@ pub const CHANGING_BAD_DISKS: Kind = Kind {
 
 impl Kind {
     /// All kinds.
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 10] = [
         THREE_NODES,
         FIVE_NODES,
         BAD_DISKS,
@@ -134,6 +144,7 @@ impl Kind {
         HINTS_ALONE,
         READ_REPAIR_ALONE,
         ANTI_ENTROPY_ALONE,
+        ANTI_ENTROPY_BAD_DISKS,
         CHANGING_LAYOUTS,
         CHANGING_BAD_DISKS,
     ];
@@ -154,6 +165,11 @@ impl Kind {
         let simulation = match self.alone {
             Some(alone) => Simulation::from_seed(seed).converges_by(alone),
             None => Simulation::from_seed(seed),
+        };
+        let compares = !matches!(self.alone, Some(Alone::Hints | Alone::ReadRepair));
+        let simulation = match forgets && compares {
+            true => simulation.settles_within(SETTLING),
+            false => simulation,
         };
         let simulation = match self.changes_layout {
             true => {
@@ -334,7 +350,11 @@ const BY_READ_REPAIR: [&str; 2] = [
 ];
 
 /// What must happen where anti-entropy alone does.
-const BY_ANTI_ENTROPY: [&str; 2] = ["a write that was acknowledged", "a read that was answered"];
+const BY_ANTI_ENTROPY: [&str; 3] = [
+    "stores that ended with the same bytes",
+    "a write that was acknowledged",
+    "a read that was answered",
+];
 
 /// What must happen where layouts change.
 const BY_LAYOUTS: [&str; 5] = [

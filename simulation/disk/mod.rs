@@ -11,7 +11,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel::layout::LayoutState;
-use cartwheel::merkle::StoreMark;
+use cartwheel::merkle::{Clocks, StoreMark};
+use cartwheel::message::DecodeError;
 use cartwheel::store::{Family, HintKey, StoreOperation, StoredKey};
 use cartwheel::version::{Dot, Record, Value, Version};
 
@@ -164,6 +165,16 @@ impl Disk {
         hints
             .filter_map(|(key, _)| HintKey::parse(key).ok())
             .collect()
+    }
+
+    /// The clocks, as its node would find them.
+    pub fn clocks(&self) -> Result<Clocks, DecodeError> {
+        let image = self.store.memory().snapshot();
+        let entries = image.entries(Family::Meta);
+        let entries: Vec<_> = entries
+            .map(|(key, value)| (key.clone(), value.clone()))
+            .collect();
+        Clocks::default().load(&entries)
     }
 
     /// A leaf of a tree that is not the sum of its records.

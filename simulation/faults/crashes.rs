@@ -82,8 +82,9 @@ impl Saboteur {
         }
     }
 
-    /// The leaves of the trees are the sums of the records, whatever a crash has kept.
-    pub fn check_trees(&self, node: u64) {
+    /// The leaves of the trees are the sums of the records, and the clocks are true, whatever a crash has kept.
+    pub fn check_store(&self, node: u64) {
+        self.check_clocks(node);
         let partition_bits = self.ledger.placement().partition_bits();
         if let Some(wrong) = self.disk(node).wrong_leaf(partition_bits) {
             self.trace.fail(format!("{}: {wrong}", name(node)));
@@ -91,7 +92,7 @@ impl Saboteur {
     }
 
     fn note_end(&self, sim: &Sim<'_>, node: u64) {
-        self.check_trees(node);
+        self.check_store(node);
         let ended = (sim.elapsed(), node);
         self.history.borrow_mut().ended.push(ended);
     }

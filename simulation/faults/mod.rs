@@ -3,6 +3,7 @@
 //! To add one: a variant of [`Fault`] with its name, and its arm in the saboteur. For it to come
 //! by itself: a [`FaultKind`], its arm in `draw.rs`, and its weight in a [`Mix`].
 
+mod clock_check;
 mod crashes;
 mod destruction;
 mod draw;
@@ -23,6 +24,7 @@ use std::time::Duration;
 
 use cartwheel::store::StoreOperation;
 
+pub(crate) use clock_check::Replacements;
 pub use key_choice::KeyChoice;
 pub use kinds::FaultKind;
 pub(crate) use ledger::{Ledger, disk};

@@ -8,7 +8,7 @@ use turmoil::Sim;
 
 use super::ledger::{Ledger, disk};
 use super::twin::Twin;
-use super::{Fault, MachineFault, Pair, Planned};
+use super::{Fault, MachineFault, Pair, Planned, Replacements};
 use crate::clients::Killer;
 use crate::cluster::{GivenUp, Habitat, MemberLists};
 use crate::dice::Dice;
@@ -35,6 +35,7 @@ pub struct Saboteur {
     pub wires: Wires,
     pub history: SharedHistory,
     pub ledger: Ledger,
+    pub replacements: Replacements,
     pub given_up: GivenUp,
     /// The nodes that may be declared lost.
     pub may_lose: Vec<u64>,

@@ -22,6 +22,7 @@ impl Saboteur {
                 let (Some(key), Ok(record)) = (key, Record::decode(&record)) else {
                     continue;
                 };
+                self.replacements.note(&key, &record);
                 let mut history = self.history.borrow_mut();
                 history.learns(record.history(), at, owner);
                 if history.conflict(&key) == ConflictRule::Lww {

@@ -27,7 +27,7 @@ struct Arguments {
     #[arg(long, conflicts_with_all = ["runs", "from"])]
     seed: Option<u64>,
     /// One kind of run alone: three-nodes, five-nodes, bad-disks, five-bad-disks, hints-alone,
-    /// read-repair-alone, anti-entropy-alone, changing-layouts or
+    /// read-repair-alone, anti-entropy-alone, anti-entropy-on-bad-disks, changing-layouts or
     /// changing-layouts-on-bad-disks. Without it all but the last two.
     #[arg(long, value_parser = kind)]
     kind: Option<Kind>,

@@ -1,0 +1,75 @@
+//! Whether the clocks on a disk are true of its records.
+//!
+//! A clock can't be computed from the records, since it also covers what is gone. But each value that it covers is
+//! in the record of its key, or was replaced in some store.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cartwheel::version::{Dot, History, Record};
+
+use super::Saboteur;
+use crate::cluster::name;
+use crate::history::BucketKey;
+
+/// The records that stores were given, as far as they show what was replaced.
+#[derive(Default)]
+pub struct Replacements(BTreeMap<BucketKey, OfKey>);
+
+#[derive(Default)]
+struct OfKey {
+    /// The history and the live dots of each record.
+    records: Vec<(History, Vec<Dot>)>,
+    /// The dots of values that are not known to be replaced.
+    live: BTreeSet<Dot>,
+}
+
+impl Replacements {
+    pub(super) fn note(&mut self, key: &BucketKey, record: &Record) {
+        let of_key = self.0.entry(key.clone()).or_default();
+        let (history, live): (_, Vec<_>) = (record.history().clone(), record.dots().collect());
+        of_key.live.retain(|dot| !history.contains(*dot));
+        of_key.live.extend(record.live().map(|version| version.dot));
+        of_key.records.push((history, live));
+    }
+}
+
+impl OfKey {
+    fn was_replaced(&self, dot: Dot) -> bool {
+        let mut records = self.records.iter().rev();
+        records.any(|(history, live)| history.contains(dot) && !live.contains(&dot))
+    }
+}
+
+impl Saboteur {
+    /// Fails the run if a clock of a node covers a live value that its store lacks.
+    pub(super) fn check_clocks(&self, node: u64) {
+        let Ok(clocks) = self.disk(node).clocks() else {
+            return self
+                .trace
+                .fail(format!("{}: its clocks can't be read", name(node)));
+        };
+        for (key, of_key) in &self.replacements.0 {
+            let stored = self.ledger.placement().stored(key);
+            let found = self.disk(node).found(&stored);
+            // Nobody knows what a corrupt record held.
+            let Ok(record) = found.as_ref().map_or(Ok(Record::new()), Record::decode) else {
+                continue;
+            };
+            let clock = clocks.of(stored.slice());
+            // A closed origin also covers writes that no store has kept.
+            let is_claimed = |dot: Dot| clock.covers(dot) && clock.up_to(dot.origin) < u64::MAX;
+            let is_lacking =
+                |dot: Dot| !record.history().contains(dot) && !of_key.was_replaced(dot);
+            if let Some(dot) = of_key
+                .live
+                .iter()
+                .find(|dot| is_claimed(**dot) && is_lacking(**dot))
+            {
+                let node = name(node);
+                self.trace.fail(format!(
+                    "{node}: its clock covers {dot} of {key}, which it lacks"
+                ));
+            }
+        }
+    }
+}
