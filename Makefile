@@ -25,7 +25,7 @@ FAST := -p cartwheel -p cartwheel-actors -p cartwheel-client -p cartwheel-memory
 # run. All use the dev profile, so that everything is compiled once.
 CHECKS := demo test fmt-check lint doc planted sim-short
 
-.PHONY: help demo setup test test-fast planted flips sim sim-short golden bench compare figure8 check fmt fmt-check lint doc
+.PHONY: help demo setup test test-fast planted flips drill sim sim-short golden bench compare figure8 check fmt fmt-check lint doc
 .DEFAULT_GOAL := help
 
 help: ## list the targets
@@ -50,6 +50,10 @@ planted: setup ## each planted bug must turn a check red
 
 flips: setup ## bits that one disk of a cluster flips, none of which may reach anybody: RUNS=200 FROM=0
 	CARTWHEEL_FLIPS=$(or $(RUNS),200) CARTWHEEL_FLIPS_FROM=$(or $(FROM),0) cargo test -p cartwheel-cli --test process flipped_bytes -- --nocapture
+
+drill: setup ## real processes in network namespaces, under load and faults: DRILL="matrix --runs 10", or DRILL=--help
+	cargo build --release -p cartwheel-cli -p cartwheel-drills
+	@release=$(or $(CARGO_TARGET_DIR),target)/release; $$release/drill --program $$release/cartwheel $(DRILL)
 
 sim: ## simulated clusters: RUNS=1000 seeds of each kind, FROM=101, or SEED=7 with all that happens in it; KIND=bad-disks
 	cargo run --quiet --release -p cartwheel-simulation --bin campaign -- $(if $(SEED),--seed $(SEED),--runs $(or $(RUNS),100) --from $(or $(FROM),1)) $(if $(KIND),--kind $(KIND))
