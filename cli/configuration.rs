@@ -5,7 +5,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
-use cartwheel::config::{Config, ConfigError, setting_from_text};
+use cartwheel::config::{Config, ConfigError, DEFAULT_TOML, setting_from_text};
 use toml::{Table, Value};
 
 const PREFIX: &str = "CARTWHEEL_";
@@ -132,6 +132,30 @@ impl Sources {
         let origin = origin.to_owned();
         self.layers.push(Layer { origin, settings });
         Ok(())
+    }
+
+    /// Whether any layer has a setting.
+    pub fn has(&self, key: &str) -> bool {
+        self.layers.iter().any(|layer| has(&layer.settings, key))
+    }
+
+    /// A text of the section `[node]`, before any validation; `None` if it is empty.
+    pub fn of_node(&self, name: &str) -> Option<String> {
+        let defaults = DEFAULT_TOML.parse::<Table>().ok();
+        let tables = self.layers.iter().rev().map(|layer| &layer.settings);
+        let value = tables
+            .chain(&defaults)
+            .find_map(|table| table.get("node")?.get(name))?;
+        value
+            .as_str()
+            .filter(|text| !text.is_empty())
+            .map(str::to_owned)
+    }
+
+    /// Lets all other layers override the last one.
+    pub fn lower_last(&mut self) {
+        let last = self.layers.pop();
+        self.layers.splice(..0, last);
     }
 
     /// Merges the layers and validates the result.

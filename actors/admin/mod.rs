@@ -3,6 +3,7 @@
 mod buckets;
 mod commit;
 mod counters;
+mod founding;
 mod layout;
 mod list;
 mod ring;
@@ -10,6 +11,7 @@ mod status;
 mod transfers;
 
 pub use buckets::BucketAdmin;
+pub use founding::routes as founding_routes;
 pub use layout::LayoutAdmin;
 pub use list::{ListAdmin, list_page};
 pub use ring::routes as ring_routes;

@@ -9,7 +9,9 @@ use cartwheel::message::{Path, TABLE};
 
 use super::parts::Mailboxes;
 use super::{NodeOptions, millis};
-use crate::admin::{BucketAdmin, LayoutAdmin, ListAdmin, StatusAdmin, TransferAdmin, ring_routes};
+use crate::admin::{
+    BucketAdmin, LayoutAdmin, ListAdmin, StatusAdmin, TransferAdmin, founding_routes, ring_routes,
+};
 use crate::bridge::{Links, MissingHandler, PeerIdentity, Peers, Router};
 use crate::cluster::{BucketSource, ClockWatch, GossipActor, Members, RingActor};
 use crate::extension::Registered;
@@ -46,6 +48,7 @@ impl Routes<'_> {
         self.lists(&lists).routes(&mut router);
         self.status(lists).routes(&mut router);
         ring_routes(&mut router, &self.shards.unknown.buckets);
+        founding_routes(&mut router, &self.options.config);
         self.layouts().routes(&mut router);
         let node = self.identity.node;
         RingActor::routes(node, &self.mailboxes.ring.address(), &mut router);

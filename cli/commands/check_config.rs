@@ -15,7 +15,8 @@ use crate::output::{self, Format};
 /// Check a configuration file; an error names the setting and the rule it breaks
 ///
 /// Environment variables (CARTWHEEL_SECTION__KEY) override the file, as in `serve`.
-/// The exit code is 0 if the configuration is valid, else 2.
+/// The exit code is 0 if the configuration is valid, else 2. A new node without cluster.members asks its seed
+/// for them: the exit code is 3 if that fails.
 #[derive(Debug, Args)]
 pub struct CheckConfig {
     /// Configuration file
@@ -39,7 +40,7 @@ impl CheckConfig {
         let mut sources = Sources::default();
         sources.file(&self.file)?;
         sources.environment(crate::configuration::variables())?;
-        let (config, _) = node::load(&sources, extensions)?;
+        let (config, ..) = node::load(sources, extensions)?;
         let report = self.report(&config);
         Ok(output::show(format, &report, as_text)?)
     }

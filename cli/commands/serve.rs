@@ -32,7 +32,8 @@ pub struct Serve {
     /// Directory of the store (node.data_dir)
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     data: Option<String>,
-    /// Client address of a node in the running cluster that this one joins, as HOST:PORT (node.seed)
+    /// Client address of a node in the running cluster that this one joins, as HOST:PORT (node.seed). Of the
+    /// cluster's settings this node then needs only cluster.secret
     #[arg(long, value_name = "ADDRESS")]
     seed: Option<String>,
     /// Allow addresses other than loopback, although traffic is not encrypted (listen.insecure)
@@ -64,7 +65,7 @@ struct Serving {
 
 impl Serve {
     pub fn run(self, format: Option<Format>, extensions: Vec<Extension>) -> Result<(), Failure> {
-        let (mut config, memory) = load(&self.sources()?, &extensions)?;
+        let (mut config, memory, contact) = load(self.sources()?, &extensions)?;
         start_logs(self.log);
         let files = divide_open_files(&FileNeeds {
             connections_max: config.clients.connections_max,
@@ -82,6 +83,9 @@ impl Serve {
             open_files_max,
             accept_lost_writes,
         )?;
+        if let (Some(contact), NodeStore::Rocks(_)) = (contact, &store) {
+            contact.save()?;
+        }
         let system = actix_rt::System::new();
         let served = system.block_on(self.serve(config, memory, extensions, &store, format));
         // This ends the actors on this thread, which hold the store.

@@ -3,13 +3,26 @@
 use cartwheel::config::{Config, MemoryParts};
 use cartwheel_actors::extension::{Extension, ExtensionError, check};
 
-use super::{ServeError, present_memory};
+use super::{FirstContact, ServeError, present_memory};
 use crate::configuration::Sources;
 use crate::failure::Failure;
 
+/// Validates a configuration, with the settings of its seed if it names no members.
+pub fn load(
+    mut sources: Sources,
+    extensions: &[Extension],
+) -> Result<(Config, MemoryParts, Option<FirstContact>), Failure> {
+    let contact = FirstContact::complete(&mut sources)?;
+    let (config, memory) = validate(&sources, extensions)?;
+    contact
+        .iter()
+        .try_for_each(|contact| contact.check(&config))?;
+    Ok((config, memory, contact))
+}
+
 /// Merges the layers of a configuration and validates the result, settings of extensions included, and whether this
 /// machine has the memory. Returns how that is divided.
-pub fn load(sources: &Sources, extensions: &[Extension]) -> Result<(Config, MemoryParts), Failure> {
+fn validate(sources: &Sources, extensions: &[Extension]) -> Result<(Config, MemoryParts), Failure> {
     let config = sources.load()?;
     match check(extensions, &config) {
         Ok(()) => {}

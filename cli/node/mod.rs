@@ -1,6 +1,7 @@
 //! Process environment of a node: configuration, log, open files, store, host facts, stop reasons.
 
 mod configuration;
+mod first_contact;
 mod host;
 mod logs;
 mod memory;
@@ -10,6 +11,7 @@ mod stop;
 mod store;
 
 pub use configuration::load;
+pub use first_contact::FirstContact;
 pub use host::Host;
 pub use logs::{LogFormat, start_logs};
 use memory::present_memory;

@@ -29,6 +29,15 @@ pub enum ServeError {
     /// The node can't start: a port is in use, for example.
     #[error("can't start: {0}")]
     Start(#[from] StartError),
+    /// The seed has not told the settings of its cluster.
+    #[error("can't get the settings of the cluster from the seed {seed}: {cause}")]
+    Seed {
+        seed: String,
+        cause: Box<cartwheel_client::Error>,
+    },
+    /// A setting is not that of the seed's cluster.
+    #[error("{key} differs from that of the seed {seed}")]
+    SeedDiffers { seed: String, key: &'static str },
     /// The system refuses a resource.
     #[error("can't start: {0}")]
     System(#[from] io::Error),
@@ -62,6 +71,10 @@ impl ServeError {
             _ if self.is_damage() => {
                 "The disk, or a copy of its files, is damaged: check it. If the other nodes are intact, start with an empty directory: the node gets its records from them before it replies to reads."
             }
+            Self::Seed { .. } => {
+                "Name the address for clients of a running node: node.seed, or --seed."
+            }
+            Self::SeedDiffers { .. } => "Copy the setting from a node of that cluster.",
             Self::Files(_) => {
                 "Raise the hard limit of open files: `ulimit -Hn`, or LimitNOFILE in a systemd unit."
             }

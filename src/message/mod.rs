@@ -36,10 +36,11 @@ pub trait Message: Serialize + DeserializeOwned {
 
 use client::{
     BucketCreate, BucketDescription, BucketList, Cluster, ClusterDescription, Counters,
-    CountersDescription, Delete, DeleteBatch, Deleted, Get, GetBatch, Got, Hints, HintsDescription,
-    LayoutCommit, LayoutHistory, LayoutPlan, LayoutStage, List, Listed, Locate, Located, Outcomes,
-    PlannedLayout, Put, PutBatch, PutDone, Repair, RepairDescription, Ring, RingDescription,
-    Status, StatusDescription, Tombstone, TombstoneDescription, Transfers, TransfersDescription,
+    CountersDescription, Delete, DeleteBatch, Deleted, Founding, FoundingDescription, Get,
+    GetBatch, Got, Hints, HintsDescription, LayoutCommit, LayoutHistory, LayoutPlan, LayoutStage,
+    List, Listed, Locate, Located, Outcomes, PlannedLayout, Put, PutBatch, PutDone, Repair,
+    RepairDescription, Ring, RingDescription, Status, StatusDescription, Tombstone,
+    TombstoneDescription, Transfers, TransfersDescription,
 };
 use clock::{ClockQuery, ClockReading};
 use hello::{Hello, Welcome};

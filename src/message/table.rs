@@ -34,6 +34,7 @@ macro_rules! with_messages {
             44 LayoutHistory => Vec<EpochRecord>: Client Cold Read;
             45 Transfers => TransfersDescription: Client Cold Read;
             46 Tombstone => TombstoneDescription: Client Cold Read;
+            47 Founding => FoundingDescription: Client Cold Read;
             64 ReplicaPut => ReplicaStored: Node Hot Write;
             65 ReplicaGet => ReplicaGot: Node Hot Read;
             66 Forward => Forwarded: Node Hot Write;

@@ -59,6 +59,17 @@ impl Cluster {
         self.start_node_behind(node, &told, &self.data_dir(node));
     }
 
+    /// Configures a fourth node that knows nothing of the cluster but its secret.
+    pub fn plan_node_without_members(&mut self) {
+        let (node, secret) = (NODES + 1, self.port);
+        let (client, bridge, data) = (self.endpoint(node), self.bridge(node), self.data_dir(node));
+        let own =
+            format!("id = {node}\nclient = {client:?}\nbridge = {bridge:?}\ndata_dir = {data:?}");
+        let settings = format!("[node]\n{own}\n[cluster]\nsecret = \"{secret:032x}\"\n");
+        std::fs::write(self.config(node), settings).unwrap();
+        self.processes.resize_with(usize::from(node), || None);
+    }
+
     /// Starts a node, without waiting for it.
     pub fn start_node(&mut self, node: u16) {
         self.start_node_with(node, &[]);

@@ -115,3 +115,34 @@ async fn a_new_node_takes_the_place_of_an_old_one_while_clients_write() {
         }
     }
 }
+
+#[tokio::test]
+async fn a_new_node_needs_only_the_secret_and_a_seed_and_the_seed_only_once() {
+    let mut cluster = Cluster::start().await;
+    cluster
+        .client()
+        .await
+        .bucket("default")
+        .put("k", "v")
+        .await
+        .unwrap();
+    cluster.plan_node_without_members();
+    let (config, seed) = (cluster.config(4).display().to_string(), cluster.endpoint(1));
+    let wrong = format!("cluster.secret={}", "e".repeat(32));
+    let refused = run(&[
+        "serve", "--config", &config, "--seed", &seed, "--set", &wrong,
+    ])
+    .await
+    .failed(3);
+    assert!(refused.contains("cluster.secret differs"), "{refused}");
+    assert!(!cluster.data_dir(4).exists());
+
+    for arguments in [&["--seed", &seed][..], &[]] {
+        cluster.start_node_with(4, arguments);
+        cluster.serves(4).await;
+        until_linked(&cluster, &cluster.bridge(4)).await;
+        let get = ["get", "default", "k", "--endpoint", &cluster.endpoint(4)];
+        assert_eq!(run(&get).await.ok().trim_end(), "v");
+        cluster.kill(4).await;
+    }
+}

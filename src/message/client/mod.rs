@@ -7,6 +7,7 @@ mod data;
 mod endings;
 mod error;
 mod explain;
+mod founding;
 mod hints;
 mod list;
 mod repair;
@@ -28,6 +29,7 @@ pub use data::{
 };
 pub use error::RequestError;
 pub use explain::{Explain, ExplainEvent, ExplainStep};
+pub use founding::{Founding, FoundingDescription};
 pub use hints::{Hints, HintsDescription, HintsForOwner};
 pub use list::{List, Listed};
 pub use repair::{PeerComparisons, Repair, RepairChange, RepairDescription, SliceProof};

@@ -7,12 +7,13 @@ use cartwheel::counters::{
 };
 use cartwheel::failure::PeerState;
 use cartwheel::message::client::{
-    Counters, CountersDescription, ExtensionState, ExtensionStatus, Hints, HintsDescription,
-    HintsForOwner, Locate, Located, MemberDescription, PeerComparisons, PeerStatus, Repair,
-    RepairChange, RepairDescription, Ring, RingDescription, ShardStatus, SliceProof, Status,
-    StatusDescription,
+    Counters, CountersDescription, ExtensionState, ExtensionStatus, Founding, FoundingDescription,
+    Hints, HintsDescription, HintsForOwner, Locate, Located, MemberDescription, PeerComparisons,
+    PeerStatus, Repair, RepairChange, RepairDescription, Ring, RingDescription, ShardStatus,
+    SliceProof, Status, StatusDescription,
 };
 use cartwheel::node::{NodeId, StoreId};
+use cartwheel::version::SecretDigest;
 
 use super::{Example, reply, request};
 
@@ -36,6 +37,8 @@ pub fn examples() -> Vec<Example> {
         request("that resumes", changed(RepairChange::Resume)),
         request("that begins now", changed(RepairChange::Now)),
         reply::<Repair>("one peer that is up, one that is down", repair()),
+        request("of a new node", Founding),
+        reply::<Founding>("one founding member", founding()),
         request("of the whole cluster", Ring),
         reply::<Ring>(
             "one member, two partitions",
@@ -96,6 +99,15 @@ fn repair() -> RepairDescription {
             owners: 2,
             complete_ms: Some(1200),
         }],
+    }
+}
+
+fn founding() -> FoundingDescription {
+    FoundingDescription {
+        cluster: "00112233445566778899aabbccddeeff".to_owned(),
+        partitions: 256,
+        members: vec![member()],
+        secret: SecretDigest(*b"digest of secret"),
     }
 }
 

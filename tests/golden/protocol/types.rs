@@ -16,13 +16,13 @@ use cartwheel::merkle::StoreAge;
 use cartwheel::message::client::{
     BucketCreate, BucketDescription, BucketList, Cluster, ClusterDescription, ClusterMember,
     Counters, CountersDescription, Delete, DeleteBatch, Deleted, Explain, ExplainEvent,
-    ExplainStep, ExtensionState, ExtensionStatus, Get, GetBatch, Got, Hints, HintsDescription,
-    HintsForOwner, LayoutCommit, LayoutHistory, LayoutPlan, LayoutStage, List, Listed, Locate,
-    Located, MemberChange, MemberDescription, MemberShare, Outcomes, PeerComparisons, PeerStatus,
-    PlannedLayout, Put, PutBatch, PutDone, QuorumOptions, Repair, RepairChange, RepairDescription,
-    RequestError, Ring, RingDescription, ShardStatus, Sibling, SliceProof, StagedChange, Status,
-    StatusDescription, Tombstone, TombstoneDescription, TombstoneWait, TransferDescription,
-    TransferWait, Transfers, TransfersDescription,
+    ExplainStep, ExtensionState, ExtensionStatus, Founding, FoundingDescription, Get, GetBatch,
+    Got, Hints, HintsDescription, HintsForOwner, LayoutCommit, LayoutHistory, LayoutPlan,
+    LayoutStage, List, Listed, Locate, Located, MemberChange, MemberDescription, MemberShare,
+    Outcomes, PeerComparisons, PeerStatus, PlannedLayout, Put, PutBatch, PutDone, QuorumOptions,
+    Repair, RepairChange, RepairDescription, RequestError, Ring, RingDescription, ShardStatus,
+    Sibling, SliceProof, StagedChange, Status, StatusDescription, Tombstone, TombstoneDescription,
+    TombstoneWait, TransferDescription, TransferWait, Transfers, TransfersDescription,
 };
 use cartwheel::message::hello::{Hello, Speaker, StoreState, Welcome};
 use cartwheel::message::{Kind, TABLE};
@@ -63,6 +63,8 @@ fn structs() -> Vec<(&'static str, Shape)> {
         ExplainEvent,
         ExtensionStatus,
         FixedSettings,
+        Founding,
+        FoundingDescription,
         Get,
         GetBatch,
         Got,

@@ -1,0 +1,29 @@
+//! Requests of new nodes for the settings with which the cluster was created.
+
+use std::future::ready;
+
+use cartwheel::config::{Config, Member};
+use cartwheel::message::client::{Founding, FoundingDescription, MemberDescription};
+
+use crate::bridge::Router;
+
+/// Adds the handler.
+pub fn routes(router: &mut Router, config: &Config) {
+    let cluster = &config.cluster;
+    let founding = FoundingDescription {
+        cluster: cluster.id.to_string(),
+        partitions: config.ring.partitions,
+        members: cluster.members.iter().map(describe).collect(),
+        secret: cluster.secret.digest(cluster.id),
+    };
+    router.route(move |_: Founding| ready(Ok(founding.clone())));
+}
+
+fn describe(member: &Member) -> MemberDescription {
+    MemberDescription {
+        node: member.id,
+        client: member.client.clone(),
+        bridge: member.bridge.clone(),
+        zone: String::new(),
+    }
+}
