@@ -1,5 +1,7 @@
 //! `cartwheel cluster`.
 
+mod init;
+
 use std::num::ParseIntError;
 use std::time::{Duration, Instant};
 
@@ -34,7 +36,15 @@ const REPEAT_EVERY: Duration = Duration::from_secs(10);
 #[derive(Debug, Args)]
 pub struct Cluster {
     #[command(subcommand)]
-    action: Option<Action>,
+    command: Option<Command>,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// Write the configuration files of a new cluster, with a random id and secret
+    Init(init::Init),
+    #[command(flatten)]
+    Running(Action),
 }
 
 #[derive(Debug, Subcommand)]
@@ -150,9 +160,14 @@ fn node(word: &str) -> Result<NodeId, ParseIntError> {
 
 impl Cluster {
     pub fn run(self, target: &Target, format: Option<Format>) -> Result<(), Failure> {
+        let action = match self.command {
+            Some(Command::Init(init)) => return init.run(format),
+            Some(Command::Running(action)) => action,
+            None => Action::Status,
+        };
         connection::block_on(async {
             let client = target.connect().await?;
-            match self.action.unwrap_or(Action::Status) {
+            match action {
                 Action::Status => show(&client.cluster(None).await?, format),
                 Action::Join(Nodes { nodes }) => {
                     show(&change(&client, nodes, MemberState::Active).await?, format)

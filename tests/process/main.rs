@@ -23,6 +23,7 @@ mod followed;
 mod frozen;
 mod full_disk;
 mod idle_clients;
+mod init;
 mod joining;
 mod killed;
 mod lost_disk;

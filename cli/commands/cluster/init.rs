@@ -1,0 +1,102 @@
+//! `cartwheel cluster init`.
+
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use cartwheel::message::client::MemberDescription;
+use cartwheel::node::NodeId;
+use clap::{Args, ValueHint};
+
+use crate::configuration::Sources;
+use crate::endpoint::Endpoint;
+use crate::failure::Failure;
+use crate::files;
+use crate::node::members_as_toml;
+use crate::output::{self, Format};
+
+#[derive(Debug, Args)]
+pub struct Init {
+    /// The address for clients of each founding member, as HOST:PORT. Other nodes reach it at the next port
+    #[arg(required = true, value_name = "ADDRESS", value_delimiter = ',')]
+    members: Vec<Endpoint>,
+    /// Directory for the files node-1.toml, node-2.toml and so on
+    #[arg(long, default_value = ".", value_hint = ValueHint::DirPath)]
+    dir: PathBuf,
+    /// Allow addresses other than loopback, although traffic is not encrypted
+    #[arg(long)]
+    insecure: bool,
+}
+
+impl Init {
+    pub fn run(self, format: Option<Format>) -> Result<(), Failure> {
+        let files = self.files();
+        files
+            .iter()
+            .try_for_each(|(path, text)| check(path, text))?;
+        fs::create_dir_all(&self.dir).map_err(|cause| not_created(&self.dir, cause))?;
+        for (path, text) in &files {
+            files::replace(path, text).map_err(|cause| not_created(path, cause))?;
+        }
+        let paths: Vec<_> = files
+            .iter()
+            .map(|(path, _)| path.display().to_string())
+            .collect();
+        Ok(output::show(format, &paths, |paths| as_text(paths))?)
+    }
+
+    fn files(&self) -> Vec<(PathBuf, String)> {
+        let members: Vec<_> = (1..).zip(&self.members).map(member).collect();
+        let [id, secret] = rand::random::<[u128; 2]>();
+        let (insecure, listed) = (self.insecure, members_as_toml(&members));
+        let shared = format!(
+            "[listen]\ninsecure = {insecure}\n\n[cluster]\nid = \"{id:032x}\"\nsecret = \"{secret:032x}\"\n{listed}"
+        );
+        let file = |MemberDescription { node, .. }| {
+            let text = format!("[node]\nid = {}\ndata_dir = \"{node}\"\n\n{shared}", node.0);
+            (self.dir.join(format!("{node}.toml")), text)
+        };
+        members.into_iter().map(file).collect()
+    }
+}
+
+fn member((id, client): (u64, &Endpoint)) -> MemberDescription {
+    let (host, port) = client.as_str().rsplit_once(':').unwrap_or_default();
+    // The check of the file refuses a port over the last one.
+    let next = port.parse::<u32>().unwrap_or_default() + 1;
+    MemberDescription {
+        node: NodeId(id),
+        client: client.to_string(),
+        bridge: format!("{host}:{next}"),
+        zone: String::new(),
+    }
+}
+
+/// Refuses a file that no node could start with, and never replaces one: it may hold the only copy of a secret.
+fn check(path: &Path, text: &str) -> Result<(), Failure> {
+    if path.exists() {
+        let cause = io::Error::other("it exists: remove it, or name another --dir");
+        return Err(not_created(path, cause));
+    }
+    let mut sources = Sources::default();
+    sources.text(path, text)?;
+    Ok(sources.load().map(drop)?)
+}
+
+fn not_created(path: &Path, cause: io::Error) -> Failure {
+    let (action, path) = ("create", path.to_owned());
+    Failure::File {
+        action,
+        path,
+        cause,
+    }
+}
+
+fn as_text(paths: &[String]) -> String {
+    let commands = paths
+        .iter()
+        .map(|path| format!("\n  cartwheel serve --config {path}"));
+    let commands: String = commands.collect();
+    format!(
+        "These files hold the secret of the new cluster. Start each node on its machine:{commands}"
+    )
+}
