@@ -17,9 +17,11 @@ use cartwheel::ring::Ring;
 use cartwheel::time::Moment;
 
 use super::flatten;
+use super::partition_size::partition_bytes;
 use crate::bridge::{Peers, Router};
 use crate::cluster::{Follow, Members, RingActor, VOTE_TIMEOUT};
-use crate::runtime::{Clock, EntropySource, Snapshot};
+use crate::runtime::{Clock, EntropySource, RangeReader, Snapshot};
+use crate::shard::ShardDispatcher;
 
 /// Handles requests for members and layout.
 #[derive(Clone)]
@@ -36,6 +38,10 @@ pub struct LayoutAdmin {
     pub peers: Peers,
     /// Spreads the attempts of several proposers.
     pub entropy: Arc<dyn EntropySource>,
+    /// The shards, whose trees count the records.
+    pub shards: Arc<ShardDispatcher>,
+    /// Reads a sample of them.
+    pub ranges: Addr<RangeReader>,
     /// Time.
     pub clock: Arc<dyn Clock>,
 }
@@ -84,7 +90,10 @@ impl LayoutAdmin {
 
     async fn describe_plan(self) -> Result<PlannedLayout, RequestError> {
         let (ring, next) = self.plan().await?;
-        Ok(ring.describe_plan(&next))
+        Ok(PlannedLayout {
+            partition_bytes: partition_bytes(&self.shards, &self.ranges).await,
+            ..ring.describe_plan(&next)
+        })
     }
 
     pub(super) async fn presence(&self, node: NodeId) -> Presence {

@@ -6,6 +6,7 @@ mod counters;
 mod founding;
 mod layout;
 mod list;
+mod partition_size;
 mod ring;
 mod status;
 mod transfers;

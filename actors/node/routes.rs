@@ -106,6 +106,8 @@ impl Routes<'_> {
             ring_actor: self.mailboxes.ring.address(),
             members: self.members.clone(),
             peers: self.peers.clone(),
+            shards: Arc::clone(&self.shards),
+            ranges: self.mailboxes.ranges.address(),
             entropy: Arc::clone(&self.options.runtime.entropy),
             clock: Arc::clone(&self.shards.clock),
         }

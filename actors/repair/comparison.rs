@@ -19,7 +19,7 @@ use cartwheel::version::Origin;
 use super::AntiEntropyParts;
 use super::foreground::foreground;
 use super::record_pulls::Pulled;
-use super::trees::{read_slices, sums};
+use super::trees::sums;
 use crate::bridge::CallError;
 use crate::runtime::post;
 use crate::shard::JoinClocks;
@@ -150,7 +150,7 @@ impl AntiEntropyParts {
         let there: TreeRootsRead = call.await?;
         self.rebuild.heard(peer, there.state);
         let slices = self.shards.ring.current().slices_of(self.node, self.node);
-        let read = read_slices(&self.shards, &slices).await?;
+        let read = self.shards.read_slices(&slices).await?;
         let origins = read.iter().map(|read| read.origin).collect();
         let here = read.into_iter().flat_map(|read| read.slices);
         Ok(Exchange::new(there, here.collect(), origins))
@@ -160,7 +160,7 @@ impl AntiEntropyParts {
     pub(super) async fn alone(&self) -> Result<Exchanged, RequestError> {
         let ring = self.shards.ring.current();
         let slices = ring.slices_of(self.node, self.node);
-        let read = read_slices(&self.shards, &slices).await?;
+        let read = self.shards.read_slices(&slices).await?;
         let own_origins = read.iter().map(|read| read.origin).collect();
         let slices = read.into_iter().flat_map(|read| read.slices);
         Ok(Exchanged {

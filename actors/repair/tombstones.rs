@@ -7,7 +7,6 @@ use cartwheel::message::client::{RequestError, Tombstone, TombstoneDescription, 
 use cartwheel::store::{Family, Range, StoredKey, successor};
 use cartwheel::version::Record;
 
-use super::trees::read_slices;
 use super::{AntiEntropyActor, AntiEntropyParts};
 use crate::bridge::Router;
 
@@ -41,7 +40,7 @@ impl AntiEntropyParts {
         let record = self.stored_record(&target.stored).await?;
         let record =
             record.filter(|record| record.siblings() == 0 && target.owners().contains(&node));
-        let read = read_slices(&self.shards, &[slice]).await?.into_iter();
+        let read = self.shards.read_slices(&[slice]).await?.into_iter();
         let clock = read.flat_map(|read| read.slices).next();
         Ok(record
             .zip(clock)

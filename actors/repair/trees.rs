@@ -19,7 +19,7 @@ use super::AntiEntropyParts;
 use crate::bridge::Router;
 use crate::cluster::SaveMark;
 use crate::runtime::post;
-use crate::shard::{ReadSlices, ReadSums, RemoveMarks, ShardDispatcher, SlicesRead};
+use crate::shard::{ReadSums, RemoveMarks, ShardDispatcher};
 
 impl AntiEntropyParts {
     /// Adds the handlers of requests from other owners.
@@ -47,7 +47,10 @@ impl AntiEntropyParts {
         }
         let (opening, ring) = (self.opening(), self.shards.ring.current());
         let shared = ring.slices_of(self.node, owner);
-        let read = read_slices(&self.shards, &ring.slices_of(owner, owner)).await?;
+        let read = self
+            .shards
+            .read_slices(&ring.slices_of(owner, owner))
+            .await?;
         let origins = read.iter().map(|read| read.origin).collect();
         let slices = read.into_iter().flat_map(|read| read.slices);
         let is_shared = |(slice, ..): &(SliceId, _, _)| shared.binary_search(slice).is_ok();
@@ -75,7 +78,7 @@ impl AntiEntropyParts {
     /// The clocks of the slices that this node owns.
     async fn slice_clocks(self) -> Result<SliceClocksRead, RequestError> {
         let owned = self.shards.ring.current().slices_of(self.node, self.node);
-        let read = read_slices(&self.shards, &owned).await?.into_iter();
+        let read = self.shards.read_slices(&owned).await?.into_iter();
         let slices = read.flat_map(|read| read.slices);
         Ok(SliceClocksRead::new(
             slices.map(|(slice, _, clock)| (slice, clock)),
@@ -135,21 +138,6 @@ impl AntiEntropyParts {
         let sums = sums(&self.shards, &children).await?;
         Ok(TreeChildrenRead { sums })
     }
-}
-
-/// Reads the sums and clocks of slices, shard by shard.
-pub(super) async fn read_slices(
-    shards: &Arc<ShardDispatcher>,
-    slices: &[SliceId],
-) -> Result<Vec<SlicesRead>, RequestError> {
-    let (node, mut all) = (shards.node, Vec::new());
-    for (shard, replica) in (0..).map(ShardId).zip(&shards.replicas) {
-        let own = |slice: &&SliceId| shard_of(slice.partition, shards.shards()) == shard;
-        let own = slices.iter().filter(own).copied().collect();
-        let read = replica.send(ReadSlices(own)).await.ok().flatten();
-        all.push(read.ok_or(RequestError::Restarted { node })?);
-    }
-    Ok(all)
 }
 
 /// Reads the sums of nodes of the trees, in order; nothing for one that is unknown.

@@ -17,6 +17,6 @@ pub use dispatcher::{CommandBatch, RequestBatch, ShardDispatcher};
 pub use figures::ShardFigures;
 pub use peer_states::PeerStates;
 pub use replica::{ReplicaActor, ReplicaParts, Requester};
-pub use replica_slices::{JoinClocks, ReadSlices, ReadSums, RemoveMarks, SlicesRead};
+pub use replica_slices::{JoinClocks, ReadSums, RemoveMarks};
 pub use start_numbers::StartNumbers;
 pub use unknown_buckets::UnknownBuckets;

@@ -4,9 +4,13 @@ use std::sync::Arc;
 
 use actix::{Context, Handler, Message};
 use cartwheel::merkle::{SliceClock, Sum, TreeNode};
+use cartwheel::message::client::RequestError;
+use cartwheel::node::ShardId;
+use cartwheel::ring::shard_of;
 use cartwheel::store::{DirtySlice, SliceId};
 use cartwheel::version::Origin;
 
+use super::dispatcher::ShardDispatcher;
 use super::replica::ReplicaActor;
 
 /// Reads the sums of nodes of the replica's trees, in order; nothing for one that is unknown. There is no
@@ -56,6 +60,20 @@ impl Handler<ReadSlices> for ReplicaActor {
             origin: machine.origin(),
             slices: slices.into_iter().map(read).collect(),
         })
+    }
+}
+
+impl ShardDispatcher {
+    /// Reads the sums and clocks of slices, shard by shard.
+    pub async fn read_slices(&self, slices: &[SliceId]) -> Result<Vec<SlicesRead>, RequestError> {
+        let (node, mut all) = (self.node, Vec::new());
+        for (shard, replica) in (0..).map(ShardId).zip(&self.replicas) {
+            let own = |slice: &&SliceId| shard_of(slice.partition, self.shards()) == shard;
+            let own = slices.iter().filter(own).copied().collect();
+            let read = replica.send(ReadSlices(own)).await.ok().flatten();
+            all.push(read.ok_or(RequestError::Restarted { node })?);
+        }
+        Ok(all)
     }
 }
 

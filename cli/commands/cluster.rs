@@ -1,15 +1,14 @@
 //! `cartwheel cluster`.
 
 mod init;
+mod plan;
 
 use std::num::ParseIntError;
 use std::time::{Duration, Instant};
 
 use cartwheel::layout::{Phase, View};
 use cartwheel::membership::MemberState;
-use cartwheel::message::client::{
-    ClusterDescription, ClusterMember, MemberChange, MemberShare, PlannedLayout, StagedChange,
-};
+use cartwheel::message::client::{ClusterDescription, ClusterMember, MemberChange, StagedChange};
 use cartwheel::node::NodeId;
 use cartwheel_client::Client;
 use clap::{Args, Subcommand};
@@ -21,6 +20,7 @@ use crate::connection;
 use crate::failure::Failure;
 use crate::output::{self, Format};
 use crate::usage_error::UsageError;
+use plan::plan_as_text;
 
 /// The time between two looks at a change that is waited for.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
@@ -341,32 +341,6 @@ fn progress(cluster: &ClusterDescription) -> String {
     };
     let (epoch, phase, moving) = (view.epoch, view.phase, cluster.moving);
     format!("change to epoch {epoch}: {phase}, {moving} copies of partitions move{waits}")
-}
-
-fn plan_as_text(plan: &PlannedLayout) -> String {
-    let mut table = output::table(&["node", "partitions before", "after"]);
-    for MemberShare {
-        node,
-        before,
-        after,
-    } in &plan.shares
-    {
-        table.add_row([node.to_string(), before.to_string(), after.to_string()]);
-    }
-    let PlannedLayout {
-        epoch,
-        partitions,
-        n,
-        moved,
-        lost,
-        ..
-    } = plan;
-    let copies = partitions * u32::from(*n);
-    let gone = match lost {
-        0 => String::new(),
-        _ => format!("\n{lost} of {partitions} partitions have no copy left: their data is gone"),
-    };
-    format!("epoch {epoch}: {moved} of {copies} copies of partitions move{gone}\n{table}")
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ mod new_bucket;
 mod plan;
 mod staging;
 mod survivors;
+mod warnings;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::Ring;
+use super::warnings::warnings;
 use crate::layout::claim::{Candidate, ClaimError, Demand, claim};
 use crate::layout::{Epoch, Lineage, Member, Phase, View};
 use crate::membership::{Member as ListedMember, MemberList};
@@ -218,7 +219,7 @@ impl Ring {
         let old = former.owners.iter();
         let old = old.map(|owners| &owners[..owning(owners)]);
         let mut shares: BTreeMap<NodeId, MemberShare> = BTreeMap::new();
-        let (mut moved, mut lost, gone) = (0, 0, next.lost_since(former));
+        let (mut lost, gone) = (0, next.lost_since(former));
         for (old, new) in old.zip(&next.owners) {
             lost += u32::from(old.iter().all(|node| gone.contains(node)));
             for node in old {
@@ -226,16 +227,19 @@ impl Ring {
             }
             for node in new {
                 share(&mut shares, *node).after += 1;
-                moved += u32::from(!old.contains(node));
+                share(&mut shares, *node).gained += u32::from(!old.contains(node));
             }
         }
+        let shares: Vec<_> = shares.into_values().collect();
         PlannedLayout {
             epoch: next.number,
             partitions: u32::try_from(next.owners.len()).unwrap_or(u32::MAX),
             n: u8::try_from(depth).unwrap_or(u8::MAX),
-            moved,
+            moved: shares.iter().map(|share| share.gained).sum(),
             lost,
-            shares: shares.into_values().collect(),
+            partition_bytes: None,
+            warnings: warnings(&next.candidates, &shares, depth),
+            shares,
         }
     }
 }
@@ -259,6 +263,7 @@ fn share(shares: &mut BTreeMap<NodeId, MemberShare>, node: NodeId) -> &mut Membe
         node,
         before: 0,
         after: 0,
+        gained: 0,
     })
 }
 

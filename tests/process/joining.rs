@@ -97,6 +97,11 @@ async fn a_new_node_takes_the_place_of_an_old_one_while_clients_write() {
     operate(&cluster, &["clear"]).await;
     operate(&cluster, &["set", "zone", "4", "rack-4"]).await;
     operate(&cluster, &["replace", "1", "4"]).await;
+    let plan = operate(&cluster, &["plan"]).await;
+    assert!(
+        plan.contains("which takes") && plan.contains("only 2 zone"),
+        "{plan}"
+    );
     operate(&cluster, &["commit", "--wait"]).await;
     let history = operate(&cluster, &["history"]).await;
     assert!(history.contains("node-4 joined, node-1 left"), "{history}");

@@ -125,6 +125,30 @@ pub struct PlannedLayout {
     pub lost: u32,
     /// The partitions that each node owns, by id.
     pub shares: Vec<MemberShare>,
+    /// The bytes of one copy of a partition, estimated from the store of the replying node. `None` if it owns no
+    /// partition or can't read them, and in the reply to a commit.
+    pub partition_bytes: Option<u64>,
+    /// What the members can't provide.
+    pub warnings: Vec<PlanWarning>,
+}
+
+/// A weakness of a planned layout.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PlanWarning {
+    /// Nodes have zones, but fewer than a key has owners.
+    FewZones {
+        /// The number of zones.
+        zones: u32,
+    },
+    /// A node gets over a tenth more than its capacity asks for, since owners are in different nodes and zones.
+    Unbalanced {
+        /// The node.
+        node: NodeId,
+        /// The partitions that it will own.
+        partitions: u32,
+        /// Those that its capacity asks for.
+        fair: u32,
+    },
 }
 
 /// The partitions of one node.
@@ -136,4 +160,6 @@ pub struct MemberShare {
     pub before: u32,
     /// Those that it will own.
     pub after: u32,
+    /// Those that it has to copy.
+    pub gained: u32,
 }

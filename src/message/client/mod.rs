@@ -20,7 +20,7 @@ mod transfers;
 pub use bucket::{BucketCreate, BucketDescription, BucketList};
 pub use cluster::{
     Cluster, ClusterDescription, ClusterMember, LayoutCommit, LayoutHistory, LayoutPlan,
-    LayoutStage, MemberChange, MemberShare, PlannedLayout, StagedChange,
+    LayoutStage, MemberChange, MemberShare, PlanWarning, PlannedLayout, StagedChange,
 };
 pub use counters::{Counters, CountersDescription};
 pub use data::{

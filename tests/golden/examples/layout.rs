@@ -9,8 +9,8 @@ use cartwheel::layout::{
 use cartwheel::membership::MemberState;
 use cartwheel::message::client::{
     Cluster, ClusterDescription, ClusterMember, LayoutCommit, LayoutHistory, LayoutPlan,
-    LayoutStage, MemberChange, MemberShare, PlannedLayout, StagedChange, TransferDescription,
-    TransferWait, Transfers, TransfersDescription,
+    LayoutStage, MemberChange, MemberShare, PlanWarning, PlannedLayout, StagedChange,
+    TransferDescription, TransferWait, Transfers, TransfersDescription,
 };
 use cartwheel::message::layout::{
     LayoutAccept, LayoutPrepare, LayoutPropose, LayoutPull, LayoutPush,
@@ -190,10 +190,11 @@ fn cluster() -> ClusterDescription {
 }
 
 fn planned() -> PlannedLayout {
-    let share = |node, before, after| MemberShare {
+    let share = |node, before, after: u32| MemberShare {
         node: NodeId(node),
         before,
         after,
+        gained: after.saturating_sub(before),
     };
     PlannedLayout {
         epoch: 2,
@@ -202,6 +203,15 @@ fn planned() -> PlannedLayout {
         moved: 128,
         lost: 0,
         shares: vec![share(1, 256, 128), share(2, 0, 128)],
+        partition_bytes: Some(4_000_000),
+        warnings: vec![
+            PlanWarning::FewZones { zones: 1 },
+            PlanWarning::Unbalanced {
+                node: NodeId(2),
+                partitions: 128,
+                fair: 64,
+            },
+        ],
     }
 }
 

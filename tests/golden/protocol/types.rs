@@ -19,10 +19,11 @@ use cartwheel::message::client::{
     ExplainStep, ExtensionState, ExtensionStatus, Founding, FoundingDescription, Get, GetBatch,
     Got, Hints, HintsDescription, HintsForOwner, LayoutCommit, LayoutHistory, LayoutPlan,
     LayoutStage, List, Listed, Locate, Located, MemberChange, MemberDescription, MemberShare,
-    Outcomes, PeerComparisons, PeerStatus, PlannedLayout, Put, PutBatch, PutDone, QuorumOptions,
-    Repair, RepairChange, RepairDescription, RequestError, Ring, RingDescription, ShardStatus,
-    Sibling, SliceProof, StagedChange, Status, StatusDescription, Tombstone, TombstoneDescription,
-    TombstoneWait, TransferDescription, TransferWait, Transfers, TransfersDescription,
+    Outcomes, PeerComparisons, PeerStatus, PlanWarning, PlannedLayout, Put, PutBatch, PutDone,
+    QuorumOptions, Repair, RepairChange, RepairDescription, RequestError, Ring, RingDescription,
+    ShardStatus, Sibling, SliceProof, StagedChange, Status, StatusDescription, Tombstone,
+    TombstoneDescription, TombstoneWait, TransferDescription, TransferWait, Transfers,
+    TransfersDescription,
 };
 use cartwheel::message::hello::{Hello, Speaker, StoreState, Welcome};
 use cartwheel::message::{Kind, TABLE};
@@ -51,9 +52,6 @@ fn structs() -> Vec<(&'static str, Shape)> {
         Cluster,
         ClusterDescription,
         ClusterMember,
-        CoordinatorCounters,
-        Counters,
-        CountersDescription,
         Delete,
         DeleteBatch,
         Deleted,
@@ -83,8 +81,6 @@ fn structs() -> Vec<(&'static str, Shape)> {
         MemberChange,
         MemberDescription,
         MemberShare,
-        OutcomeCounters,
-        OverloadCounters,
         PeerComparisons,
         PeerStatus,
         PlannedLayout,
@@ -94,14 +90,10 @@ fn structs() -> Vec<(&'static str, Shape)> {
         QuorumOptions,
         Repair,
         RepairDescription,
-        ReplicaCounters,
-        RequestCounters,
         Ring,
         RingDescription,
-        ScrubCounters,
         ShardStatus,
         Sibling,
-        SiblingCounters,
         SliceProof,
         Status,
         StoreAge,
@@ -114,8 +106,23 @@ fn structs() -> Vec<(&'static str, Shape)> {
         View,
         Welcome
     ];
+    shapes.extend(counters());
     shapes.push(("Outcomes<T>", shape_of::<Outcomes<Got>>()));
     shapes
+}
+
+fn counters() -> Vec<(&'static str, Shape)> {
+    shapes![
+        CoordinatorCounters,
+        Counters,
+        CountersDescription,
+        OutcomeCounters,
+        OverloadCounters,
+        ReplicaCounters,
+        RequestCounters,
+        ScrubCounters,
+        SiblingCounters
+    ]
 }
 
 type VariantShape = fn(&str) -> Shape;
@@ -137,6 +144,7 @@ fn enums() -> Vec<(&'static str, Shape, VariantShape)> {
         MemberEvent,
         MemberState,
         PeerState,
+        PlanWarning,
         RepairChange,
         RequestError,
         SettingConflict,

@@ -1,0 +1,36 @@
+//! An estimate of the size of a partition.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use actix::Addr;
+use cartwheel::merkle::Scrub;
+
+use crate::runtime::{RangeReader, ReadRange};
+use crate::shard::ShardDispatcher;
+
+/// The mean bytes of the partitions that this node owns. The trees count the records, and the first ones are a random
+/// sample, since keys are ordered by their hashes.
+pub(super) async fn partition_bytes(
+    shards: &Arc<ShardDispatcher>,
+    ranges: &Addr<RangeReader>,
+) -> Option<u64> {
+    let slices = shards.ring.current().slices_of(shards.node, shards.node);
+    let read = shards.read_slices(&slices).await.ok()?.into_iter();
+    let sums = read
+        .flat_map(|read| read.slices)
+        .filter_map(|(slice, sum, _)| Some((slice.partition, u64::from(sum?.records))));
+    let (partitions, records): (BTreeSet<_>, Vec<_>) = sums.unzip();
+    let sample = ranges
+        .send(ReadRange(Scrub::default().range()))
+        .await
+        .ok()?
+        .ok()?
+        .entries;
+    let bytes: usize = sample
+        .iter()
+        .map(|(key, record)| key.len() + record.len())
+        .sum();
+    let record_len = (bytes / sample.len().max(1)) as u64;
+    (records.iter().sum::<u64>() * record_len).checked_div(partitions.len() as u64)
+}
