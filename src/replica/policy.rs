@@ -375,7 +375,11 @@ impl Policy {
         let written = write::apply(existing, write, command.rule, || mint.next());
         let seal = write::seal_with(&self.secret, &command.key);
         let mut written = written.map_err(|refusal| refusal.answer(write, seal))?;
-        if let Some(ended) = ended {
+        if let Some(mut ended) = ended {
+            // An old context would hand on the ghosts that the scrub has taken from the record.
+            if write.context.history.is_within(|dot| ours.has_ended(dot)) {
+                ended.add(&write.context.ghosts);
+            }
             written.remove_ghosts(&ended);
         }
         self.counters.ghosts_dropped += written.ghosts_dropped as u64;

@@ -26,6 +26,11 @@ pub struct Ghosts {
 pub struct EndedWrites(Vec<ShortId>);
 
 impl EndedWrites {
+    /// Adds the writes of ghosts.
+    pub fn add(&mut self, ghosts: &Ghosts) {
+        self.0.extend(ghosts.ids());
+    }
+
     pub(super) fn new(ghosts: &Ghosts, live: impl Iterator<Item = RequestId>) -> Self {
         Self(
             ghosts

@@ -22,10 +22,15 @@ fn record(world: &mut World) -> Record {
 
 /// Replaces the value, and returns the context of the reply.
 fn put(world: &mut World, request: u128) -> Context {
+    let context = record(world).context();
+    put_with(world, request, context)
+}
+
+fn put_with(world: &mut World, request: u128, context: Context) -> Context {
     let write = ClientWrite {
         request: RequestId::new(request),
         repeated: false,
-        context: record(world).context(),
+        context,
         value: Some((Bytes::from_static(b"milk"), None)),
         siblings_max: 100,
         key_exists: false,
@@ -93,6 +98,8 @@ fn the_scrub_removes_ghosts_unless_the_record_has_changed() {
     let floor = raise_floor(&mut world);
     world.execute(&key(b"cart"), Action::Forget(floor));
     assert_eq!(record(&mut world), before.without_ghosts());
+    assert!(put_with(&mut world, 4, before.context()).ghosts.is_empty());
+    assert!(record(&mut world).ghosts().is_empty());
 }
 
 #[test]
