@@ -39,6 +39,8 @@ pub enum UsageError {
     NoBucket { name: String },
     #[error("comparisons pause and resume for all buckets together: name no bucket")]
     PauseOfBucket,
+    #[error("paused nodes prove nothing: use --wait with `now`, `resume` or `status`")]
+    WaitForPause,
     #[error("{nodes} nodes starting at port {port} need ports over 65535")]
     PortsOver { nodes: u8, port: u16 },
     #[error("--set {key} is not possible: `cartwheel dev` sets it for each node")]

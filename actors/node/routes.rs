@@ -76,6 +76,7 @@ impl Routes<'_> {
             scrub_bytes_per_second: self.options.config.repair.scrub_bytes_per_second,
             forgettable: self.forgettable.clone(),
             scrubbed: Arc::clone(&self.scrubbed),
+            unreadable: Arc::default(),
             awaited: Arc::default(),
             rebuild: Arc::clone(&self.rebuild),
             takeover: Arc::clone(&self.takeover),

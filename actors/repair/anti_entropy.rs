@@ -58,6 +58,8 @@ pub struct AntiEntropyParts {
     pub forgettable: Snapshot<SliceClocks>,
     /// The origins that records wait for: written by the scrub, and taken here.
     pub awaited: Arc<Board<BTreeSet<Origin>>>,
+    /// The partitions that the scrub could not read in this pass or the last one.
+    pub unreadable: Arc<Board<BTreeSet<u16>>>,
     /// The last complete pass of the scrub.
     pub scrubbed: Arc<Board<Option<ScrubCounters>>>,
     /// Whether the store is new, and may lack acknowledged writes.
@@ -349,11 +351,13 @@ impl Handler<Change> for AntiEntropyActor {
         if let Some(change) = change {
             self.change(change, context);
         }
+        self.follow();
         let now = self.parts.shards.clock.now();
         let missing = self.parts.rebuild.count(SliceState::Missing) as u64;
         let (ring, node) = (self.parts.shards.ring.current(), self.parts.node);
         let proof = |slice| self.proofs.of(slice, &ring.other_owners(slice, node), now);
         let slices = ring.slices_of(node, node).into_iter().map(proof).collect();
-        MessageResult(self.comparisons.describe(now, missing, slices))
+        let described = self.comparisons.describe(now, missing, slices);
+        MessageResult(described.with_unreadable(&self.parts.unreadable.lock()))
     }
 }

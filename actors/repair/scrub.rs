@@ -9,6 +9,7 @@ use actix::{Actor, AsyncContext, Context, Supervised};
 use cartwheel::counters::ScrubCounters;
 use cartwheel::limits::RANGE_BYTES_MAX;
 use cartwheel::merkle::{Scrub, Scrubbed, SliceClocks};
+use cartwheel::message::client::RequestError;
 use cartwheel::replica::Action;
 use cartwheel::store::StoredKey;
 use cartwheel::version::Origin;
@@ -47,8 +48,9 @@ impl Supervised for ScrubActor {}
 impl AntiEntropyParts {
     async fn scrub_always(self) {
         let (mut scrub, mut pass) = (Scrub::default(), ScrubCounters::default());
+        let mut unreadable = BTreeSet::new();
         loop {
-            let Some(scrubbed) = self.scrub(&mut scrub).await else {
+            let Some(scrubbed) = self.scrub(&mut scrub, &mut unreadable).await else {
                 sleep(self.pause_after(RANGE_BYTES_MAX as u64)).await;
                 continue;
             };
@@ -56,6 +58,7 @@ impl AntiEntropyParts {
             let mut pause = self.pause_after(scrubbed.counters.bytes);
             if scrubbed.is_last {
                 *self.scrubbed.lock() = Some(std::mem::take(&mut pass));
+                *self.unreadable.lock() = std::mem::take(&mut unreadable);
                 pause = pause.max(PASS_PAUSE);
             }
             sleep(pause).await;
@@ -67,13 +70,18 @@ impl AntiEntropyParts {
     }
 
     /// Reads the next range, repairs its corrupt records, and forgets what may go. `None` if it can't be read.
-    async fn scrub(&self, scrub: &mut Scrub) -> Option<Scrubbed> {
+    async fn scrub(&self, scrub: &mut Scrub, unreadable: &mut BTreeSet<u16>) -> Option<Scrubbed> {
         let forgettable = self.forgettable.current();
         let scrubbed = match self.read(scrub.range()).await {
             Ok(read) => scrub.read(&read, &forgettable),
             Err(error) => {
                 tracing::warn!(%error, "could not read a range of records");
-                scrub.failed();
+                if matches!(error, RequestError::StoreFailed { .. })
+                    && let Some(partition) = scrub.failed()
+                {
+                    unreadable.insert(partition);
+                    self.unreadable.lock().insert(partition);
+                }
                 return None;
             }
         };

@@ -95,6 +95,9 @@ impl Repair {
         if self.bucket.is_some() && matches!(self.change, Change::Pause | Change::Resume) {
             return Err(UsageError::PauseOfBucket.into());
         }
+        if self.wait && matches!(self.change, Change::Pause) {
+            return Err(UsageError::WaitForPause.into());
+        }
         let (n, began) = (self.n(target).await?, Instant::now());
         let mut report = Report::ask(target, self.change.request(), n).await?;
         let (mut waited, mut told) = (Duration::ZERO, BTreeSet::new());
@@ -106,7 +109,9 @@ impl Repair {
             tokio::time::sleep(POLL).await;
             // Before the request: the ages in its replies are from a later time.
             waited = began.elapsed();
-            report = Report::ask(target, None, n).await?;
+            // A paused node does not repeat a comparison that has failed.
+            let again = self.change.request().filter(|_| report.is_paused());
+            report = Report::ask(target, again, n).await?;
         }
         Ok(report)
     }
@@ -138,6 +143,13 @@ impl Report {
         let all_replied = members.iter().all(|member| member.repair.is_some());
         let equality = Equality::new(proofs, all_replied);
         Ok(Self { members, equality })
+    }
+
+    fn is_paused(&self) -> bool {
+        self.members
+            .iter()
+            .flat_map(|member| &member.repair)
+            .any(|repair| repair.is_paused)
     }
 
     fn is_equal_within(&self, time: Duration) -> bool {
@@ -228,13 +240,18 @@ fn note(member: &Member) -> Option<String> {
     let RepairDescription {
         is_paused,
         missing_slices,
+        unreadable,
         ..
     } = member.repair.as_ref()?;
     let pause = is_paused.then(|| format!("{node}: paused; `cartwheel repair resume` goes on"));
     let rebuild = (*missing_slices > 0).then(|| {
         format!("{node}: its store is new or an old copy: {missing_slices} slices have to be merged from other owners before it replies to reads of them; `cartwheel status` shows the progress")
     });
-    let notes: Vec<String> = pause.into_iter().chain(rebuild).collect();
+    let damage = (!unreadable.is_empty()).then(|| {
+        let partitions = unreadable.len();
+        format!("{node}: its files are damaged in {partitions} partition(s): check its disk, and start it with an empty directory if the other nodes are intact")
+    });
+    let notes: Vec<String> = pause.into_iter().chain(rebuild).chain(damage).collect();
     (!notes.is_empty()).then(|| notes.join("\n"))
 }
 
@@ -256,6 +273,7 @@ mod tests {
             is_paused: true,
             missing_slices: 12,
             slices: Vec::new(),
+            unreadable: vec![17],
             peers: vec![
                 peer(2, Some(3000), None),
                 peer(3, None, Some("the link is down")),
@@ -282,6 +300,7 @@ mod tests {
             "not yet",
             "the link is down",
             "node-1: paused",
+            "damaged in 1 partition",
             "node-1: its store is new or an old copy: 12 slices",
             "The records of deleted keys stay",
         ];

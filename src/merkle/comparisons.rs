@@ -156,6 +156,7 @@ impl Comparisons {
             is_paused: self.is_paused,
             missing_slices,
             slices,
+            unreadable: Vec::new(),
             peers: self.peers.iter().map(of_peer).collect(),
         }
     }

@@ -105,15 +105,14 @@ impl Scrub {
     }
 
     /// Notes that the range can't be read. The partitions behind it are read one by one, up to the one that can't
-    /// be: it is left out.
-    pub fn failed(&mut self) {
-        match self.is_careful {
-            true => {
-                self.leave_partition();
-                self.is_careful = false;
-            }
-            false => self.is_careful = true,
+    /// be: it is left out, and returned.
+    pub fn failed(&mut self) -> Option<u16> {
+        let left_out = self.is_careful.then(|| self.partition());
+        if left_out.is_some() {
+            self.leave_partition();
         }
+        self.is_careful = left_out.is_none();
+        left_out
     }
 
     fn leave_partition(&mut self) {
@@ -187,7 +186,7 @@ mod tests {
     fn only_the_partition_that_can_not_be_read_is_left_out() {
         let (mut scrub, forgettable) = (Scrub::default(), SliceClocks::new());
         let [first, second] = [0, 1].map(|partition| key(partition, b"").as_bytes().clone());
-        scrub.failed();
+        assert_eq!(scrub.failed(), None);
         assert!(scrub.range().until <= second, "one by one");
         let nothing = RangeRead {
             entries: Vec::new(),
@@ -195,7 +194,7 @@ mod tests {
         };
         assert!(!scrub.read(&nothing, &forgettable).is_last);
         assert!(scrub.range().from > first && scrub.range().from <= second);
-        scrub.failed();
+        assert_eq!(scrub.failed(), Some(1));
         assert!(scrub.range().from > second);
         scrub.after = key(u16::MAX, b"a").as_bytes().clone();
         assert!(scrub.read(&nothing, &forgettable).is_last);

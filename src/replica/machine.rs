@@ -397,6 +397,10 @@ impl<A: Clone> Replica<A> {
         let origin = self.policy.origin();
         if self.policy.forgets(&command.key, &found, entropy) {
             effects.push(Effect::Lost(command.key.clone()));
+            // With its old sum the leaf would pass for equal to those of the other owners.
+            self.pipeline
+                .trees
+                .replace(&command.key, Replaced::Unreadable, None);
             self.lose(command, origin, effects);
         }
         let decision = self.policy.decide(command, found, &self.pipeline.clocks);

@@ -1,6 +1,7 @@
 //! Records whose checksum is wrong, and what their replica forgets with them (rule 1).
 
 use bytes::Bytes;
+use cartwheel::merkle::TreeNode;
 use cartwheel::node::NodeId;
 use cartwheel::replica::{Action, Delivery, RecordReply, ReplicaError, ReplicaReply};
 use cartwheel::store::StoredKey;
@@ -131,4 +132,12 @@ fn a_refused_put_leaves_a_record_that_cant_be_read_as_it_is() {
     assert_eq!(replies, [refused()]);
     let got = ReplicaReply::Got(RecordReply::Record(record));
     assert_eq!(world.execute(&milk, Action::Read(None)), [got]);
+}
+
+#[test]
+fn a_corrupt_record_leaves_its_tree_as_soon_as_it_is_found() {
+    let (mut world, key) = (World::new(), key(b"cart"));
+    world.spoil(&key);
+    world.execute(&key, Action::Rewrite);
+    assert_eq!(world.replica.sums(&[TreeNode::root(key.slice())]), [None]);
 }

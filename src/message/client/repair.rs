@@ -35,6 +35,8 @@ pub struct RepairDescription {
     pub peers: Vec<PeerComparisons>,
     /// One entry for each slice that the node owns.
     pub slices: Vec<SliceProof>,
+    /// The partitions in which the scrub has met damaged files. Their slices have no proof.
+    pub unreadable: Vec<u16>,
 }
 
 /// What the comparisons of one owner have proven of a slice.

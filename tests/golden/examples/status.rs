@@ -93,6 +93,7 @@ fn repair() -> RepairDescription {
         is_paused: true,
         missing_slices: 12,
         peers: vec![up, down],
+        unreadable: vec![17],
         slices: vec![SliceProof {
             partition: 255,
             n: 2,
