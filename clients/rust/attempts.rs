@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use cartwheel::limits::REQUEST_TIMEOUT_MAX;
 use cartwheel::message::client::RequestError;
 use cartwheel::message::frame::Flags;
 use tokio::time::{Instant, sleep};
@@ -22,6 +23,16 @@ pub(crate) enum Effect {
     Read,
     /// The request may have been applied although its reply was lost.
     Write,
+}
+
+impl Effect {
+    /// Nodes remember a replaced write for a limited time: a later attempt could bring its value back.
+    fn limit(self, mut time: TimeLimit) -> TimeLimit {
+        if self == Self::Write {
+            time.timeout = time.timeout.min(REQUEST_TIMEOUT_MAX);
+        }
+        time
+    }
 }
 
 /// The failed attempts of one request, and the limits of further ones.
@@ -45,7 +56,7 @@ impl Attempts {
         Self {
             settings: settings.clone(),
             effect,
-            time,
+            time: effect.limit(time),
             repeated,
             failed: Vec::new(),
             pauses: Pauses::new(settings),

@@ -95,6 +95,8 @@ impl ClientBuilder {
     }
 
     /// Sets the timeout of a request with all its attempts, 5 s by default.
+    ///
+    /// A write, or a batch of writes, ends after a minute at the latest: nodes would not recognize later retries.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
         self

@@ -74,9 +74,9 @@ impl Put {
     /// All attempts are one write: the value never becomes a sibling of itself, and replacing or
     /// deleting the result of one attempt does so for all. A later attempt then changes nothing.
     ///
-    /// Each key remembers its last 8 replaced writes, for at least the nodes' `repair.write_life_ms` (three
-    /// minutes by default). An attempt that arrives later, or after 8 further writes, may be a
-    /// new write: its value becomes a sibling of the newer ones, like any conflict.
+    /// Each key remembers its last 8 replaced writes for a limited time. Repeat a write within a minute of its
+    /// first attempt: a third of the nodes' `repair.write_life_ms`. A later attempt, or one after 8 further writes,
+    /// may be a new write: its value becomes a sibling of the newer ones, like any conflict.
     ///
     /// In a last-writer-wins bucket, each node that accepts an attempt gives it a new timestamp. A
     /// delayed attempt, also a retry of this library, may replace later writes, and survive a delete

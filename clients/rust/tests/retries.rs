@@ -2,6 +2,7 @@
 
 use std::io::Read;
 use std::sync::Arc;
+use std::time::Duration;
 
 use cartwheel::message::client::{Put, PutDone};
 use cartwheel_client::{Error, NodeId, RequestError};
@@ -273,4 +274,18 @@ async fn a_refused_retry_reports_the_unknown_outcome_of_an_earlier_attempt() {
     assert_eq!(error.refusal(), Some(&RequestError::ContextRequired));
     let in_doubt = error.attempts().iter().map(|attempt| attempt.in_doubt);
     assert_eq!(in_doubt.collect::<Vec<_>>(), [true, false]);
+}
+
+#[tokio::test]
+async fn a_write_has_no_more_time_than_nodes_remember_it() {
+    let node = Node::listen().await;
+    let builder = node.builder().timeout(Duration::from_secs(600)).retries(0);
+    let (client, mut session) = node.connect(builder).await;
+    let script = async {
+        let request = session.next().await;
+        assert!(request.remaining_ms <= 60_000, "{request:?}");
+        session.answer(&request, &done()).await;
+    };
+    let write = client.bucket("default").put("key", "value").send();
+    join(write, script).await.0.unwrap();
 }
