@@ -45,9 +45,25 @@ impl Worker {
     /// Works at these times, and remembers what it has seen in between.
     pub(super) async fn work(mut self, shifts: Vec<Range<Duration>>) {
         self.take_up().await;
-        for shift in shifts {
+        for (number, shift) in shifts.into_iter().enumerate() {
+            if number > 0 && self.number == 0 {
+                self.clear_keys().await;
+            }
             tokio::time::sleep(shift.start.saturating_sub(now())).await;
             self.work_until(shift.end).await;
+        }
+    }
+
+    /// Deletes every other key once all workers rest. Among their writes a key is hardly ever left without a value, so
+    /// no tombstone would be forgotten.
+    async fn clear_keys(&mut self) {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        for bucket in 0..self.buckets.len() {
+            for number in (0..KEYS).step_by(2) {
+                let place = (bucket, format!("key-{number}"));
+                self.get(place.clone()).await;
+                self.delete(place).await;
+            }
         }
     }
 
