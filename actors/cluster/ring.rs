@@ -25,6 +25,8 @@ use crate::runtime::{Board, Completions, Sink, Snapshot, read_metadata};
 /// The ring's id in the committer; no shard has this number.
 const RING_SHARD: ShardId = ShardId(u16::MAX);
 
+type Fatal = Arc<dyn Fn(&str) + Send + Sync>;
+
 /// Owns the ring.
 pub struct RingActor {
     node: NodeId,
@@ -36,6 +38,8 @@ pub struct RingActor {
     saving: Option<LayoutState>,
     waiting: BTreeMap<Ticket, oneshot::Sender<Result<(), StoreError>>>,
     next_ticket: u64,
+    /// Ends the node, once. A replica would do so at its next write, but a node without data has none.
+    store_failed: Option<Fatal>,
 }
 
 impl RingActor {
@@ -45,6 +49,7 @@ impl RingActor {
         ring: Snapshot<Ring>,
         store: Arc<dyn ReplicaStore>,
         mark: Arc<Board<StoreMark>>,
+        store_failed: Fatal,
     ) -> Result<Self, StoreError> {
         let mut actor = Self {
             node,
@@ -55,6 +60,7 @@ impl RingActor {
             saving: None,
             waiting: BTreeMap::new(),
             next_ticket: 1,
+            store_failed: Some(store_failed),
         };
         actor.remember()?;
         Ok(actor)
@@ -127,6 +133,11 @@ impl Handler<Completions> for RingActor {
                 Completion::Failed { ticket, error } => (ticket, Err(error)),
                 Completion::Loaded { .. } | Completion::RangeLoaded { .. } => continue,
             };
+            if let Err(error) = &outcome
+                && let Some(end) = self.store_failed.take()
+            {
+                end(&error.to_string());
+            }
             if let Some(waiting) = self.waiting.remove(&ticket) {
                 // The sender may have stopped waiting.
                 let _ = waiting.send(outcome);

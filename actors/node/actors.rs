@@ -38,6 +38,7 @@ impl NodeParts {
             self.ring.clone(),
             Arc::clone(store),
             self.services.rebuild.mark(),
+            Arc::clone(&self.options.fatal),
         )?;
         let ring_address = ring.address();
         self.supervision.start("ring", ring, ring_actor);

@@ -6,6 +6,7 @@ use cartwheel::bucket::Bucket;
 use cartwheel::membership::{Member, MemberState};
 use cartwheel::message::client::{PeerStatus, RingDescription};
 use cartwheel::node::NodeId;
+use cartwheel::store::StoreOperation;
 use cartwheel_simulation::{
     ClientResult, Cluster, Fault, Notebook, Simulation, Temper, change_member, links, millis, secs,
     work,
@@ -203,4 +204,21 @@ fn a_new_node_gets_its_share_and_an_old_one_leaves() {
             .run();
         report.assert_clean();
     }
+}
+
+/// It went on with heartbeats, and every change of the layout waited for it.
+#[test]
+fn a_node_without_data_ends_when_its_store_fails_and_joins_after_its_restart() {
+    let report = Simulation::from_seed(1)
+        .named("a failed store without data")
+        .joining(1)
+        .client("operator", |cluster| async move {
+            cluster.until(secs(5)).await;
+            change_member(&cluster, NodeId(4), MemberState::Active).await;
+            Ok(())
+        })
+        .at(secs(4), Fault::Fail(4, StoreOperation::Sync))
+        .run();
+    report.assert_clean();
+    assert_eq!(report.history.happened["a store that failed"], 1);
 }
