@@ -31,6 +31,12 @@ use crate::failpoints::{Step, step};
 use crate::runtime::{Board, Clock, Snapshot, post};
 use crate::wire::{ForwardedReplies, ReplyTo};
 
+/// The sweeps without any operation after which they become rare: their wake-ups are half of an idle node's CPU time.
+const IDLE_SWEEPS: u32 = 100;
+
+/// The time between two sweeps then. It is the longest that can be configured, which the failure detector bears.
+const IDLE_SWEEP: Duration = Duration::from_millis(50);
+
 /// The dependencies of a coordinator.
 #[derive(Clone)]
 pub struct CoordinatorParts {
@@ -75,6 +81,9 @@ pub struct CoordinatorActor {
     flushing: bool,
     /// A timer for a deadline before the next sweep.
     deadline_timer: Option<SpawnHandle>,
+    sweeps: Option<SpawnHandle>,
+    /// The sweeps since the last operation.
+    idle_sweeps: u32,
 }
 
 impl CoordinatorActor {
@@ -89,6 +98,8 @@ impl CoordinatorActor {
             forwarded: ForwardedReplies::default(),
             flushing: false,
             deadline_timer: None,
+            sweeps: None,
+            idle_sweeps: 0,
         }
     }
 
@@ -104,6 +115,26 @@ impl CoordinatorActor {
         self.report(now);
         self.carry_out(context);
         self.set_deadline_timer(context);
+        self.idle_sweeps = self.idle_sweeps.saturating_add(1);
+        if self.idle_sweeps == IDLE_SWEEPS {
+            self.sweep_every(IDLE_SWEEP, context);
+        }
+    }
+
+    fn sweep_every(&mut self, period: Duration, context: &mut Context<Self>) {
+        if let Some(earlier) = self
+            .sweeps
+            .replace(context.run_interval(period, Self::sweep))
+        {
+            context.cancel_future(earlier);
+        }
+    }
+
+    /// Sweeps as configured from the first operation on.
+    fn end_idleness(&mut self, context: &mut Context<Self>) {
+        if self.machine.operations() > 0 && std::mem::take(&mut self.idle_sweeps) >= IDLE_SWEEPS {
+            self.sweep_every(self.parts.sweep, context);
+        }
     }
 
     fn report(&self, now: Moment) {
@@ -151,6 +182,7 @@ impl CoordinatorActor {
         }
         self.effects = effects;
         self.forwarded.send();
+        self.end_idleness(context);
         let waiting = !self.local.is_empty() || !self.peer_batches.is_empty();
         if waiting && !self.flushing {
             self.flushing = true;
@@ -202,7 +234,7 @@ impl Actor for CoordinatorActor {
 
     fn started(&mut self, context: &mut Self::Context) {
         self.report(self.parts.clock.now());
-        context.run_interval(self.parts.sweep, Self::sweep);
+        self.sweep_every(self.parts.sweep, context);
     }
 }
 

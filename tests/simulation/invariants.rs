@@ -18,7 +18,8 @@ fn five_nodes_that_hand_requests_on_keep_every_invariant() {
 
 #[test]
 fn disks_that_fail_and_lie_and_are_lost_break_no_invariant() {
-    hold(BAD_DISKS);
+    // Beside so many other faults, a wrong clock seldom meets a write.
+    hold_for(BAD_DISKS, 2 * SEEDS_FOR_SOMETIMES);
 }
 
 #[test]
@@ -37,7 +38,11 @@ fn nodes_with_bad_disks_that_join_and_leave_break_no_invariant() {
 }
 
 fn hold(kind: Kind) {
-    for (kind, totals) in campaign(&[kind], 1..SEEDS_FOR_SOMETIMES + 1, 1, || {}) {
+    hold_for(kind, SEEDS_FOR_SOMETIMES);
+}
+
+fn hold_for(kind: Kind, seeds: u64) {
+    for (kind, totals) in campaign(&[kind], 1..seeds + 1, 1, || {}) {
         println!("{}: {totals:?}", kind.name);
         let red: Vec<_> = totals.red.values().cloned().collect();
         assert!(red.is_empty(), "{}", red.join("\n"));
