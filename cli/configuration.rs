@@ -76,6 +76,11 @@ impl ConfigurationError {
     /// Advice for the user, if there is any.
     pub fn advice(&self) -> Option<&'static str> {
         match self {
+            Self::Refused { cause, .. } if matches!(&**cause, ConfigError::Missing { key, .. } if key.starts_with("cluster.")) => {
+                Some(
+                    "To join a cluster, copy cluster.secret from a member and start with --seed HOST:PORT. `cartwheel cluster init` writes the files of a new one.",
+                )
+            }
             Self::Refused { cause, .. } if matches!(**cause, ConfigError::Missing { .. }) => Some(
                 "Set it in a file (--config FILE), the environment or with --set; `cartwheel dev` needs no settings.",
             ),

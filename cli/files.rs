@@ -21,7 +21,8 @@ pub fn replace(path: &Path, text: &str) -> io::Result<()> {
     let mut file = options.open(&fresh)?;
     file.write_all(text.as_bytes())?;
     file.sync_all()?;
-    fs::rename(&fresh, path)
+    fs::rename(&fresh, path)?;
+    File::open(path.with_file_name("."))?.sync_all()
 }
 
 /// Opens a file for appending.

@@ -39,7 +39,7 @@ pub enum UsageError {
     NoBucket { name: String },
     #[error("comparisons pause and resume for all buckets together: name no bucket")]
     PauseOfBucket,
-    #[error("paused nodes prove nothing: use --wait with `now`, `resume` or `status`")]
+    #[error("--wait needs comparisons that are not paused: use `cartwheel repair resume --wait`")]
     WaitForPause,
     #[error("{nodes} nodes starting at port {port} need ports over 65535")]
     PortsOver { nodes: u8, port: u16 },

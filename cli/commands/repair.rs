@@ -102,6 +102,9 @@ impl Repair {
         let mut report = Report::ask(target, self.change.request(), n).await?;
         let (mut waited, mut told) = (Duration::ZERO, BTreeSet::new());
         while self.wait && !report.is_equal_within(waited) {
+            if report.is_paused() {
+                return Err(UsageError::WaitForPause.into());
+            }
             let news = report
                 .obstacles()
                 .filter(|(between, _)| told.insert(*between));
@@ -109,9 +112,7 @@ impl Repair {
             tokio::time::sleep(POLL).await;
             // Before the request: the ages in its replies are from a later time.
             waited = began.elapsed();
-            // A paused node does not repeat a comparison that has failed.
-            let again = self.change.request().filter(|_| report.is_paused());
-            report = Report::ask(target, again, n).await?;
+            report = Report::ask(target, None, n).await?;
         }
         Ok(report)
     }

@@ -19,7 +19,7 @@ pub struct Init {
     /// The address for clients of each founding member, as HOST:PORT. Other nodes reach it at the next port
     #[arg(required = true, value_name = "ADDRESS", value_delimiter = ',')]
     members: Vec<Endpoint>,
-    /// Directory for the files node-1.toml, node-2.toml and so on
+    /// Directory for the files node-1.toml, node-2.toml and so on, and for the data of the nodes
     #[arg(long, default_value = ".", value_hint = ValueHint::DirPath)]
     dir: PathBuf,
     /// Allow addresses other than loopback, although traffic is not encrypted
@@ -52,7 +52,8 @@ impl Init {
             "[listen]\ninsecure = {insecure}\n\n[cluster]\nid = \"{id:032x}\"\nsecret = \"{secret:032x}\"\n{listed}"
         );
         let file = |MemberDescription { node, .. }| {
-            let text = format!("[node]\nid = {}\ndata_dir = \"{node}\"\n\n{shared}", node.0);
+            let data = self.dir.join(node.to_string());
+            let text = format!("[node]\nid = {}\ndata_dir = {data:?}\n\n{shared}", node.0);
             (self.dir.join(format!("{node}.toml")), text)
         };
         members.into_iter().map(file).collect()

@@ -62,7 +62,7 @@ fn shares(plan: &PlannedLayout) -> String {
 fn warning(warning: &PlanWarning, n: u8) -> String {
     match warning {
         PlanWarning::FewZones { zones } => format!(
-            "warning: the {n} copies of a key are in only {zones} zone(s), so several fail together: use {n} zones"
+            "warning: the {n} copies of a key are in only {zones} zone(s), so several fail together: give every node a zone, and use at least {n}"
         ),
         PlanWarning::Unbalanced {
             node,

@@ -58,7 +58,7 @@ fn reason(wait: &TombstoneWait) -> String {
         } => {
             let (origin, needed) = (dot.origin, dot.counter);
             format!(
-                "the last known clock of {owner} is at {counter} for origin {origin}, and has to reach {needed}"
+                "the last known clock of {owner} is at {counter} for origin {origin}, and comparisons have to raise it to {needed}"
             )
         }
         TombstoneWait::WriteLife { left_ms } => {
