@@ -171,11 +171,13 @@ pub enum PlantedBug {
     JoinTheClockOfTheEnd = 79,
     /// An exchange keeps a value that the peer has processed and lacks.
     KeepTheCovered = 80,
+    /// The scrub removes no ghosts.
+    KeepTheGhosts = 81,
 }
 
 impl PlantedBug {
     /// Every bug with its name.
-    pub const ALL: [(&'static str, Self); 80] = [
+    pub const ALL: [(&'static str, Self); 81] = [
         ("acknowledge-before-write", Self::AcknowledgeBeforeWrite),
         ("skip-the-overlay", Self::SkipTheOverlay),
         ("reuse-an-origin", Self::ReuseAnOrigin),
@@ -262,6 +264,7 @@ impl PlantedBug {
         ("close-without-the-fence", Self::CloseWithoutTheFence),
         ("join-the-clock-of-the-end", Self::JoinTheClockOfTheEnd),
         ("keep-the-covered", Self::KeepTheCovered),
+        ("keep-the-ghosts", Self::KeepTheGhosts),
     ];
 
     /// The bug with this name.

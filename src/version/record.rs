@@ -178,7 +178,8 @@ impl Record {
 
     /// Whether the record has ghosts, and only dots that are covered.
     pub fn has_settled_ghosts(&self, covers: impl Fn(Dot) -> bool) -> bool {
-        !self.ghosts.is_empty() && self.history.is_within(covers)
+        let keeps = failpoints::is_planted(PlantedBug::KeepTheGhosts);
+        !keeps && !self.ghosts.is_empty() && self.history.is_within(covers)
     }
 
     /// All writes that the record names, if it has seen no dot but those whose attempts have ended.

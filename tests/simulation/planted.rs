@@ -24,7 +24,8 @@ enum Shown {
 use Shown::{By, In};
 
 /// Each bug, and what shows it soonest.
-const BUGS: [(PlantedBug, Shown); 80] = [
+const BUGS: [(PlantedBug, Shown); 81] = [
+    (PlantedBug::KeepTheGhosts, By(THREE_NODES)),
     (
         PlantedBug::KeepTheCovered,
         In(cases::clocks::of_a_backup_from_before_a_forgotten_delete),
