@@ -173,11 +173,13 @@ pub enum PlantedBug {
     KeepTheCovered = 80,
     /// The scrub removes no ghosts.
     KeepTheGhosts = 81,
+    /// A pull names a node of a tree together with its ancestor.
+    PullOverlappingNodes = 82,
 }
 
 impl PlantedBug {
     /// Every bug with its name.
-    pub const ALL: [(&'static str, Self); 81] = [
+    pub const ALL: [(&'static str, Self); 82] = [
         ("acknowledge-before-write", Self::AcknowledgeBeforeWrite),
         ("skip-the-overlay", Self::SkipTheOverlay),
         ("reuse-an-origin", Self::ReuseAnOrigin),
@@ -265,6 +267,7 @@ impl PlantedBug {
         ("join-the-clock-of-the-end", Self::JoinTheClockOfTheEnd),
         ("keep-the-covered", Self::KeepTheCovered),
         ("keep-the-ghosts", Self::KeepTheGhosts),
+        ("pull-overlapping-nodes", Self::PullOverlappingNodes),
     ];
 
     /// The bug with this name.

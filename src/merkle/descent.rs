@@ -45,7 +45,7 @@ pub struct Descent {
 pub enum Found {
     /// Inner nodes, whose children have to be compared.
     Inner(Vec<TreeNode>),
-    /// Nodes whose records have to be compared, in the order of their keys.
+    /// Nodes whose records have to be compared, in the order of their keys. They don't overlap.
     Records(Vec<TreeNode>),
     /// There are no more.
     Nothing,
@@ -223,7 +223,13 @@ fn gathered(mut nodes: Vec<TreeNode>, long: &BTreeSet<SliceId>) -> Vec<TreeNode>
         }
         nodes = parents;
     }
-    done.sort_unstable_by_key(|node| (node.slice, node.leaves().start));
+    done.sort_unstable_by_key(|node| (node.slice, node.leaves().start, node.level));
+    if failpoints::is_planted(PlantedBug::PullOverlappingNodes) {
+        done.sort_unstable_by_key(|node| (node.slice, node.leaves().start, node.leaves().end));
+        return done;
+    }
+    // A node may lie within an ancestor that was taken for its other children.
+    done.dedup_by(|next, kept| !kept.is_before(*next));
     done
 }
 

@@ -114,6 +114,11 @@ impl TreeNode {
         };
         (first(self.index.into()), until)
     }
+
+    /// Whether all its keys come before those of another node.
+    pub(super) fn is_before(self, other: Self) -> bool {
+        (self.slice, self.leaves().end) <= (other.slice, other.leaves().start)
+    }
 }
 
 /// The number of the leaf of a key.

@@ -9,6 +9,7 @@ use super::contents::{fingerprint, range};
 use super::forgetting::is_forgettable;
 use super::known_records::KnownRecords;
 use super::{SetSums, SliceClocks};
+use crate::failpoints::{self, PlantedBug};
 use crate::limits::{COMPARED_BYTES_MAX, RANGE_BYTES_MAX};
 use crate::message::tree::{RecordsPull, RecordsPulled};
 use crate::store::{Range, RangeRead, StoredKey};
@@ -65,6 +66,10 @@ impl RecordsReply {
             node.is_valid() && node.range(partition_bits).1 > pull.after
         };
         let mut nodes: Vec<_> = known.filter(is_left).collect();
+        // One cursor passes all nodes. It would skip records of nodes that overlap, and the sender would take its own
+        // for deleted.
+        let is_whole = nodes.is_sorted_by(|one, next| one.node.is_before(next.node))
+            || failpoints::is_planted(PlantedBug::PullOverlappingNodes);
         nodes.reverse();
         Self {
             nodes,
@@ -76,7 +81,7 @@ impl RecordsReply {
             common: vec![0; named.div_ceil(8)],
             summed: Vec::new(),
             holds_back: false,
-            is_whole: true,
+            is_whole,
             forgettable,
         }
     }

@@ -67,7 +67,7 @@ pub struct TreeChildrenRead {
 /// Reads the records of nodes that the sender lacks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordsPull {
-    /// The nodes, in the order of their keys.
+    /// The nodes, in the order of their keys and without overlaps: else the reply is not whole.
     pub nodes: Vec<NodeContents>,
     /// What the sender has processed, each clock once: the receiver holds back values that bring nothing new.
     pub clocks: Vec<SliceClock>,

@@ -22,6 +22,15 @@ fn anti_entropy_alone_brings_owners_all_that_they_have_missed_without_any_read()
     hold(ANTI_ENTROPY_ALONE);
 }
 
+#[test]
+fn comparisons_of_full_trees_bring_each_change_and_take_nothing_else() {
+    for seed in 1..=4 {
+        crate::cases::full_trees::simulation(seed)
+            .run()
+            .assert_clean();
+    }
+}
+
 fn hold(kind: Kind) {
     for (kind, totals) in campaign(&[kind], 1..SEEDS + 1, 1, || {}) {
         let red: Vec<_> = totals.red.values().cloned().collect();

@@ -24,7 +24,11 @@ enum Shown {
 use Shown::{By, In};
 
 /// Each bug, and what shows it soonest.
-const BUGS: [(PlantedBug, Shown); 81] = [
+const BUGS: [(PlantedBug, Shown); 82] = [
+    (
+        PlantedBug::PullOverlappingNodes,
+        In(cases::full_trees::simulation),
+    ),
     (PlantedBug::KeepTheGhosts, By(THREE_NODES)),
     (
         PlantedBug::KeepTheCovered,

@@ -9,6 +9,7 @@ pub mod deletes;
 pub mod fallbacks;
 pub mod flood;
 pub mod forgotten;
+pub mod full_trees;
 pub mod hints;
 pub mod keys;
 pub mod last_writers;
