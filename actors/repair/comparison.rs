@@ -6,7 +6,7 @@ use std::time::Duration;
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::handoff::{Delivered, DeliveryPace};
 use cartwheel::merkle::{
-    Compared, Descent, Ended, Exchange, Exchanged, Found, PullError, SliceClocks, TreeNode,
+    Compared, Ended, Exchange, Exchanged, Found, PullError, SliceClocks, TreeNode,
 };
 use cartwheel::message::client::RequestError;
 use cartwheel::message::tree::{TreeChildren, TreeRoots, TreeRootsRead};
@@ -85,7 +85,7 @@ impl AntiEntropyParts {
         };
         loop {
             match exchange.descent.next(pace.at_once().into()) {
-                Found::Inner(nodes) => self.descend(peer, nodes, &mut exchange.descent).await?,
+                Found::Inner(nodes) => self.descend(peer, nodes, &mut exchange).await?,
                 Found::Records(nodes) => {
                     found.nodes += nodes.len() as u64;
                     let outcome = self.pull_records(peer, &nodes, &exchange).await;
@@ -197,7 +197,7 @@ impl AntiEntropyParts {
         &self,
         peer: NodeId,
         nodes: Vec<TreeNode>,
-        descent: &mut Descent,
+        exchange: &mut Exchange,
     ) -> Result<(), ComparisonError> {
         let children = nodes.iter().copied().flat_map(TreeNode::children);
         let here = sums(&self.shards, &children.collect::<Vec<_>>()).await?;
@@ -205,7 +205,7 @@ impl AntiEntropyParts {
             nodes: nodes.clone(),
         };
         let call = self.peers.call_within(peer, request, REPLY_TIMEOUT);
-        match descent.compare(&nodes, &here, &call.await?.sums) {
+        match exchange.compare(&nodes, &here, &call.await?)? {
             true => Ok(()),
             false => Err(ComparisonError::OtherSums),
         }

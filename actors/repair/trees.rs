@@ -136,7 +136,8 @@ impl AntiEntropyParts {
         let nodes = nodes.filter(|node| node.is_valid());
         let children: Vec<_> = nodes.flat_map(TreeNode::children).collect();
         let sums = sums(&self.shards, &children).await?;
-        Ok(TreeChildrenRead { sums })
+        let opening = self.opening();
+        Ok(TreeChildrenRead { sums, opening })
     }
 }
 

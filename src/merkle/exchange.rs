@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::numbered::{number, numbered};
-use super::{Descent, SliceClock, SliceClocks, Sum, TreeNode};
+use super::{Descent, PullError, SliceClock, SliceClocks, Sum, TreeNode};
 use crate::layout::View;
 use crate::message::hello::StoreState;
-use crate::message::tree::TreeRootsRead;
+use crate::message::tree::{TreeChildrenRead, TreeRootsRead};
 use crate::store::SliceId;
 use crate::time::WallTime;
 use crate::version::Origin;
@@ -148,6 +148,20 @@ impl Exchange {
         }
     }
 
+    /// Takes the sums of children, as [`Descent::compare`] does. Fails if the peer may have lost a record since the
+    /// start: equal sums would no longer prove that this node has what the peer's clock covered.
+    pub fn compare(
+        &mut self,
+        nodes: &[TreeNode],
+        here: &[Option<u64>],
+        there: &TreeChildrenRead,
+    ) -> Result<bool, PullError> {
+        match there.opening == self.opening {
+            true => Ok(self.descent.compare(nodes, here, &there.sums)),
+            false => Err(PullError::Reopened),
+        }
+    }
+
     /// The clock that the peer had for a slice.
     pub fn clock(&self, slice: SliceId) -> Arc<SliceClock> {
         self.clocks.get(&slice).cloned().unwrap_or_default()
@@ -197,5 +211,28 @@ impl Exchange {
             state: self.source.0,
             view: self.source.1,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sums_of_a_peer_that_has_reopened_void_the_exchange() {
+        let roots = TreeRootsRead::new(Default::default(), 7, vec![], vec![], vec![]);
+        let mut exchange = Exchange::new(roots, vec![], vec![]);
+        let mut compare = |opening| {
+            exchange.compare(
+                &[],
+                &[],
+                &TreeChildrenRead {
+                    sums: vec![],
+                    opening,
+                },
+            )
+        };
+        assert_eq!(compare(7), Ok(true));
+        assert_eq!(compare(8), Err(PullError::Reopened));
     }
 }

@@ -62,6 +62,8 @@ pub struct TreeChildren {
 pub struct TreeChildrenRead {
     /// The sums.
     pub sums: Vec<Option<u64>>,
+    /// Changes when the node may have lost a record.
+    pub opening: u64,
 }
 
 /// Reads the records of nodes that the sender lacks.

@@ -62,6 +62,7 @@ pub fn examples() -> Vec<Example> {
         reply::<TreeChildren>(
             "of four children",
             TreeChildrenRead {
+                opening: 7,
                 sums: vec![Some(0), Some(1), None, Some(u64::MAX)],
             },
         ),
