@@ -4,6 +4,7 @@ use std::iter;
 use std::ops::Range;
 use std::time::Duration;
 
+use super::fault_class::FaultClass;
 use super::policies::policies;
 use crate::clients::{Notebook, Temper, change_layouts, work};
 use crate::convergence::Alone;
@@ -46,6 +47,8 @@ pub struct Kind {
     pub alone: Option<Alone>,
     /// Whether nodes leave and join again, the last one for the first time.
     pub changes_layout: bool,
+    /// The one class of faults in a short run; nothing: all faults, in a long one.
+    pub only: Option<FaultClass>,
 }
 
 /// Every node owns every key.
@@ -55,6 +58,7 @@ pub const THREE_NODES: Kind = Kind {
     bad_disks: false,
     alone: None,
     changes_layout: false,
+    only: None,
 };
 
 /// Of the requests that a node takes some belong to others, and are handed on.
@@ -64,6 +68,7 @@ pub const FIVE_NODES: Kind = Kind {
     bad_disks: false,
     alone: None,
     changes_layout: false,
+    only: None,
 };
 
 /// Every node owns every key, and must not trust its disk.
@@ -73,6 +78,7 @@ pub const BAD_DISKS: Kind = Kind {
     bad_disks: true,
     alone: None,
     changes_layout: false,
+    only: None,
 };
 
 /// All of it.
@@ -82,6 +88,7 @@ pub const FIVE_BAD_DISKS: Kind = Kind {
     bad_disks: true,
     alone: None,
     changes_layout: false,
+    only: None,
 };
 
 /// Read repair is off. One fallback of most keys has hints, and where it is no help the coordinator.
@@ -91,6 +98,7 @@ pub const HINTS_ALONE: Kind = Kind {
     bad_disks: false,
     alone: Some(Alone::Hints),
     changes_layout: false,
+    only: None,
 };
 
 /// No hint is delivered.
@@ -100,6 +108,7 @@ pub const READ_REPAIR_ALONE: Kind = Kind {
     bad_disks: false,
     alone: Some(Alone::ReadRepair),
     changes_layout: false,
+    only: None,
 };
 
 /// No hint is delivered, and no read writes anything back.
@@ -109,6 +118,7 @@ pub const ANTI_ENTROPY_ALONE: Kind = Kind {
     bad_disks: false,
     alone: Some(Alone::AntiEntropy),
     changes_layout: false,
+    only: None,
 };
 
 /// The same with disks that must not be trusted.
@@ -125,6 +135,7 @@ pub const CHANGING_LAYOUTS: Kind = Kind {
     bad_disks: false,
     alone: None,
     changes_layout: true,
+    only: None,
 };
 
 /// The same with disks that must not be trusted.
@@ -134,9 +145,20 @@ pub const CHANGING_BAD_DISKS: Kind = Kind {
     ..CHANGING_LAYOUTS
 };
 
+/// A short run with two or three changes of the layout. Among all faults at once, few changes get far enough to meet
+/// a fault in their later phases.
+const fn layouts(name: &'static str, class: FaultClass) -> Kind {
+    Kind {
+        name,
+        nodes: 5,
+        only: Some(class),
+        ..CHANGING_LAYOUTS
+    }
+}
+
 impl Kind {
     /// All kinds.
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 15] = [
         THREE_NODES,
         FIVE_NODES,
         BAD_DISKS,
@@ -147,15 +169,25 @@ impl Kind {
         ANTI_ENTROPY_BAD_DISKS,
         CHANGING_LAYOUTS,
         CHANGING_BAD_DISKS,
+        layouts("layouts alone", FaultClass::None),
+        layouts("layouts with partitions", FaultClass::Partitions),
+        layouts("layouts with crashes", FaultClass::Crashes),
+        layouts("layouts with clocks", FaultClass::Clocks),
+        layouts("layouts with disks", FaultClass::Disks),
     ];
+
+    fn mix(self) -> Mix {
+        match (self.only, self.bad_disks) {
+            (Some(class), _) => class.mix(),
+            (None, true) => Mix::bad_disks(),
+            (None, false) => Mix::everyday(),
+        }
+    }
 
     /// The run of a seed.
     pub fn simulation(self, seed: u64) -> Simulation {
-        let mix = match self.bad_disks {
-            true => Mix::bad_disks(),
-            false => Mix::everyday(),
-        };
-        let forgets = Dice::new(seed, "comparisons").one_in(2);
+        let mix = self.mix();
+        let forgets = self.only.is_none() && Dice::new(seed, "comparisons").one_in(2);
         let shifts = shifts(mix.ends(), forgets);
         let joining = u64::from(self.changes_layout);
         let founding = self.nodes - joining;
@@ -207,37 +239,6 @@ impl Kind {
                 false => secs(120),
             })
     }
-
-    /// What must happen in some of so many runs, or they test less than they say.
-    pub fn sometimes(self, runs: u64) -> Vec<&'static str> {
-        match self.alone {
-            Some(Alone::Hints) => return BY_HINTS.to_vec(),
-            Some(Alone::ReadRepair) => return BY_READ_REPAIR.to_vec(),
-            Some(Alone::AntiEntropy) => return BY_ANTI_ENTROPY.to_vec(),
-            None if self.changes_layout => return BY_LAYOUTS.to_vec(),
-            None => {}
-        }
-        let damages = DAMAGES.into_iter().filter(|_| self.bad_disks);
-        let clocks = CLOCKS.into_iter().filter(|_| self != FIVE_BAD_DISKS);
-        let forwards = FORWARDS.into_iter().filter(|_| self.nodes > 3);
-        let fallbacks = FALLBACKS.into_iter().filter(|_| self.nodes > 3);
-        let roll_backs = ROLL_BACKS.into_iter().filter(|_| self == BAD_DISKS);
-        let many = runs >= RUNS_FOR_RARE;
-        let remembered = REMEMBERED.into_iter().filter(|_| many && self == BAD_DISKS);
-        let forgetting = FORGETTING
-            .into_iter()
-            .filter(|_| many && self == THREE_NODES);
-        SOMETIMES
-            .into_iter()
-            .chain(forgetting)
-            .chain(clocks)
-            .chain(forwards)
-            .chain(fallbacks)
-            .chain(damages)
-            .chain(roll_backs)
-            .chain(remembered)
-            .collect()
-    }
 }
 
 /// When the clients work: while there are faults, and again once deleted keys are forgotten.
@@ -262,122 +263,3 @@ fn step(seed: u64) -> Duration {
     let mut dice = Dice::new(seed, "step");
     millis(2 << dice.below(3))
 }
-
-/// What must happen sometimes in every kind.
-const SOMETIMES: [&str; 49] = [
-    "a connection that was broken",
-    "a connection that broke as it was written to",
-    "a connect that was refused since the node had ended",
-    "a connect that a cut left unanswered",
-    "a connect that a machine without power left unanswered",
-    "a put that was sent again under its request id",
-    "a delete that was sent again under its request id",
-    "a batch that was sent again under its request ids",
-    "a write that an earlier life had begun",
-    "a page of a listing that ended for its time",
-    "a batch of reads that was answered",
-    "a batch of puts that was acknowledged",
-    "a batch of deletes that was acknowledged",
-    "a batch of which some items failed",
-    "a listing of several pages",
-    "a listing that failed",
-    "an owner that forgot what it had not synced",
-    "a bucket that was created",
-    "a write that was acknowledged",
-    "a write of unknown outcome",
-    "a write that was refused",
-    "a read that was answered",
-    "a read that failed",
-    "a read that was hedged",
-    "a repair before the answer",
-    "a client that died in the middle of a write",
-    "a client that died in the middle of a read",
-    "a panic of a replica",
-    "a panic of a coordinator",
-    "a panic of a link",
-    "a panic of the ring",
-    "a panic of the range reader",
-    "a panic of the hint store",
-    "a panic of anti-entropy",
-    "a panic of the scrub",
-    "a panic of the bucket sync",
-    "a panic of the gossip",
-    "a panic of the clock watch",
-    "a panic amid commands for a replica",
-    "a panic amid what a store has completed",
-    "a panic amid effects of a replica",
-    "a panic amid answers of a replica",
-    "a panic amid requests for a coordinator",
-    "a panic amid answers for a coordinator",
-    "a panic amid effects of a coordinator",
-    "a panic amid departures of a coordinator",
-    "a record that was not in memory",
-    "a load that overtook another",
-    "a hint that was delivered",
-];
-
-/// What must happen but among five nodes with bad disks: beside so many other faults, a wrong clock seldom
-/// meets a write.
-const CLOCKS: [&str; 1] = ["a write that was refused for a clock"];
-
-/// The runs in which rare things must happen, too.
-const RUNS_FOR_RARE: u64 = 60;
-
-/// What is rare, and must happen among three nodes: more need more comparisons for it.
-const FORGETTING: [&str; 2] = [
-    "a deleted key that was forgotten",
-    "a record that lost old counters",
-];
-
-/// What must happen where a node may own no copy of a key.
-const FORWARDS: [&str; 1] = ["a request that was handed on"];
-
-/// What must happen where fallbacks count.
-const FALLBACKS: [&str; 1] = ["a fallback that stood in for an owner"];
-
-/// What must happen where hints alone bring owners what they have missed.
-const BY_HINTS: [&str; 4] = [
-    "a write that was acknowledged",
-    "a fallback that stood in for an owner",
-    "a hint that was delivered",
-    "a read that was answered",
-];
-
-/// What must happen where read repair alone does.
-const BY_READ_REPAIR: [&str; 2] = [
-    "a write that was acknowledged",
-    "a repair before the answer",
-];
-
-/// What must happen where anti-entropy alone does.
-const BY_ANTI_ENTROPY: [&str; 3] = [
-    "stores that ended with the same bytes",
-    "a write that was acknowledged",
-    "a read that was answered",
-];
-
-/// What must happen where layouts change.
-const BY_LAYOUTS: [&str; 5] = [
-    "a layout that was changed",
-    "a write that was acknowledged",
-    "a read that was answered",
-    "a fallback that stood in for an owner",
-    "a hint that was delivered",
-];
-
-/// What must happen where disks are bad; a listing that too few owners answer is rare elsewhere.
-const DAMAGES: [&str; 6] = [
-    "a listing that too few owners answered",
-    "a record that was corrupted",
-    "a read of the disk that failed",
-    "a store that failed",
-    "a store that was wiped",
-    "a second opening that was refused",
-];
-
-/// What must happen where every node owns every key: elsewhere a node has seldom nothing that another
-/// has lost.
-const ROLL_BACKS: [&str; 1] = ["a store that was rolled back"];
-
-/// What is rare there: the node has to compare its data with all others between the copy and its return.
-const REMEMBERED: [&str; 1] = ["a store whose peers knew that it was rolled back"];

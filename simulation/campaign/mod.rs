@@ -3,8 +3,10 @@
 //! A run lives on one thread from its beginning to its end, and panics are counted by thread, so
 //! runs don't meet. Only what is planted is planted for the whole process.
 
+mod fault_class;
 mod kind;
 mod policies;
+mod sometimes;
 mod totals;
 
 use std::ops::Range;
@@ -12,6 +14,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::thread;
 
+pub use fault_class::FaultClass;
 pub use kind::{
     ANTI_ENTROPY_ALONE, ANTI_ENTROPY_BAD_DISKS, BAD_DISKS, CHANGING_BAD_DISKS, CHANGING_LAYOUTS,
     FIVE_BAD_DISKS, FIVE_NODES, HINTS_ALONE, Kind, READ_REPAIR_ALONE, THREE_NODES,

@@ -33,7 +33,7 @@ pub async fn change_layouts(cluster: Cluster, until: Duration) -> ClientResult {
         cluster.sleep(millis(pause)).await;
         let client = cluster.observer([dice.between(1, cluster.nodes())]).await;
         let node = NodeId(dice.between(1, cluster.nodes()));
-        match change(client.unrecorded(), node, &mut dice).await {
+        match change(&cluster, client.unrecorded(), node, &mut dice).await {
             Ok((change, epoch)) => {
                 cluster.note(&format!("epoch {epoch}: {change}"));
                 cluster.happened("a layout that was changed");
@@ -45,7 +45,12 @@ pub async fn change_layouts(cluster: Cluster, until: Duration) -> ClientResult {
     Ok(())
 }
 
-async fn change(client: &Client, node: NodeId, dice: &mut Dice) -> Result<(String, u64), Error> {
+async fn change(
+    cluster: &Cluster,
+    client: &Client,
+    node: NodeId,
+    dice: &mut Dice,
+) -> Result<(String, u64), Error> {
     let known = client.cluster(None).await?;
     let mut members = known.members.iter();
     let away = members.find(|member| member.state != MemberState::Active);
@@ -63,11 +68,19 @@ async fn change(client: &Client, node: NodeId, dice: &mut Dice) -> Result<(Strin
         (None, true) => Ok((node, MemberState::Leaving)),
     };
     let text = format!("{change:?}");
+    let kind = match change {
+        Ok((_, MemberState::Active)) => "a node that joined",
+        Ok(_) => "a node that left",
+        Err(StagedChange::Replace { .. }) => "a node that was replaced",
+        Err(_) => "a capacity that was changed",
+    };
     match change {
         Ok((node, state)) => client.cluster(Some(MemberChange { node, state })).await?,
         Err(change) => client.stage_layout(change).await?,
     };
-    Ok((text, client.commit_layout().await?.epoch))
+    let epoch = client.commit_layout().await?.epoch;
+    cluster.happened(kind);
+    Ok((text, epoch))
 }
 
 async fn commit(client: &Client, change: MemberChange) -> Result<u64, Error> {

@@ -149,13 +149,9 @@ impl Disk {
         mark.unwrap_or_default()
     }
 
-    /// The newest layout that its node has saved; nothing before the first change.
-    pub fn layout(&self) -> Option<LayoutState> {
-        let state = self
-            .store
-            .memory()
-            .written(Family::Meta, LayoutState::KEY)?;
-        LayoutState::parse(&state).ok()
+    /// The newest layout that its node has saved, encoded; nothing before the first change.
+    pub fn layout(&self) -> Option<Bytes> {
+        self.store.memory().written(Family::Meta, LayoutState::KEY)
     }
 
     /// The hints that its node has recorded.

@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use cartwheel::layout::{Epoch, LayoutState, Turn};
 
 use crate::cluster::Placement;
@@ -23,6 +24,8 @@ pub struct Ledger {
     placement: Placement,
     history: SharedHistory,
     disks: Vec<Rc<Disk>>,
+    /// The layout on each disk at the last look.
+    saved: Vec<Option<Bytes>>,
     /// The layouts that nodes have followed, by lineage and turn.
     epochs: BTreeMap<(u64, Turn), Epoch>,
     /// By key: the node that is damaged, and where the history says so, if it does.
@@ -35,6 +38,7 @@ impl Ledger {
         Self {
             placement,
             history,
+            saved: vec![None; disks.len()],
             disks,
             epochs: BTreeMap::new(),
             open: BTreeMap::new(),
@@ -49,8 +53,7 @@ impl Ledger {
     /// Learns of the buckets that were created since, and of changes of the layout. Returns the number of an epoch for
     /// which nodes follow different layouts.
     pub fn learn(&mut self) -> Option<u64> {
-        let layouts = self.disks.iter().filter_map(|disk| disk.layout());
-        let layouts: Vec<LayoutState> = layouts.collect();
+        let layouts = self.changed_layouts();
         let newest = layouts.iter().max_by_key(|layout| layout.view());
         if let Some(newest) = newest {
             self.placement.follow(newest.clone());
@@ -62,6 +65,19 @@ impl Ledger {
             known.or_insert_with(|| epoch.clone()) != epoch
         });
         epochs.next().map(|epoch| epoch.number)
+    }
+
+    fn changed_layouts(&mut self) -> Vec<LayoutState> {
+        let now = self.disks.iter().map(|disk| disk.layout()).collect();
+        let before = std::mem::replace(&mut self.saved, now);
+        let changed = self
+            .saved
+            .iter()
+            .zip(&before)
+            .filter(|(now, before)| now != before);
+        changed
+            .filter_map(|(now, _)| LayoutState::parse(now.as_ref()?).ok())
+            .collect()
     }
 
     /// Whether a node's record of a key may be destroyed.

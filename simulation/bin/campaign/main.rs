@@ -26,11 +26,10 @@ struct Arguments {
     /// One seed alone, and all that happens in it on stdout.
     #[arg(long, conflicts_with_all = ["runs", "from"])]
     seed: Option<u64>,
-    /// One kind of run alone: three-nodes, five-nodes, bad-disks, five-bad-disks, hints-alone,
-    /// read-repair-alone, anti-entropy-alone, anti-entropy-on-bad-disks, changing-layouts or
-    /// changing-layouts-on-bad-disks. Without it all but the last two.
-    #[arg(long, value_parser = kind)]
-    kind: Option<Kind>,
+    /// The kinds of runs, with commas between them; an unknown name lists all. Without it those in which the layout
+    /// stays.
+    #[arg(long, value_parser = kind, value_delimiter = ',')]
+    kind: Vec<Kind>,
     /// How many runs at a time; as many as there are cores unless told otherwise.
     #[arg(long)]
     jobs: Option<usize>,
@@ -38,10 +37,10 @@ struct Arguments {
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
-    let kinds: Vec<Kind> = match arguments.kind {
-        Some(kind) => vec![kind],
+    let kinds: Vec<Kind> = match arguments.kind.is_empty() {
+        false => arguments.kind.clone(),
         // Changes of the layout take several times as long.
-        None => Kind::ALL
+        true => Kind::ALL
             .into_iter()
             .filter(|kind| !kind.changes_layout)
             .collect(),
@@ -58,9 +57,14 @@ fn main() -> ExitCode {
 }
 
 fn kind(name: &str) -> Result<Kind, String> {
-    let mut all = Kind::ALL.into_iter();
-    let kind = all.find(|kind| kind.name.replace(' ', "-") == name);
-    kind.ok_or_else(|| format!("no kind of run is called {name}"))
+    let names = Kind::ALL.map(|kind| kind.name.replace(' ', "-"));
+    match names.iter().position(|known| known == name) {
+        Some(at) => Ok(Kind::ALL[at]),
+        None => Err(format!(
+            "no kind of run is called {name}: choose from {}",
+            names.join(", ")
+        )),
+    }
 }
 
 /// Tells of one seed, free of the machine's time: two of them can be compared.
