@@ -74,7 +74,10 @@ impl NodeParts {
         let changes = ChangeWatch(self.change_watch(ring_address, handed_on));
         self.supervision
             .start("change watch", Mailbox::new(), changes);
-        let scrub = ScrubActor::new(self.anti_entropy.clone());
+        let scrub = ScrubActor::new(
+            self.anti_entropy.clone(),
+            self.options.runtime.entropy.fork(),
+        );
         self.supervision.start("scrub", Mailbox::new(), scrub);
         Ok(())
     }

@@ -237,7 +237,7 @@ impl AntiEntropyParts {
         read.unwrap_or(Err(RequestError::Restarted { node }))
     }
 
-    fn partition_bits(&self) -> u8 {
+    pub(super) fn partition_bits(&self) -> u8 {
         self.shards.ring.read().layout().partition_bits()
     }
 }

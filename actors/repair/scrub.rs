@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use actix::{Actor, AsyncContext, Context, Supervised};
 use cartwheel::counters::ScrubCounters;
+use cartwheel::entropy::Entropy;
+use cartwheel::key::KeyHash;
 use cartwheel::limits::RANGE_BYTES_MAX;
 use cartwheel::merkle::{Scrub, Scrubbed, SliceClocks};
 use cartwheel::message::client::RequestError;
@@ -23,13 +25,16 @@ const AWAITED_ORIGINS_MAX: usize = 256;
 /// The shortest time from the end of a pass to the next one: a small store is read once a second.
 const PASS_PAUSE: Duration = Duration::from_secs(1);
 
-/// Reads all records again and again. A restart begins with the first one.
-pub struct ScrubActor(AntiEntropyParts);
+/// Reads all records again and again.
+pub struct ScrubActor {
+    parts: AntiEntropyParts,
+    entropy: Box<dyn Entropy + Send>,
+}
 
 impl ScrubActor {
-    /// A scrub at the first record.
-    pub fn new(parts: AntiEntropyParts) -> Self {
-        Self(parts)
+    /// A scrub that begins at a random partition after each start: a pass may take longer than a node runs.
+    pub fn new(parts: AntiEntropyParts, entropy: Box<dyn Entropy + Send>) -> Self {
+        Self { parts, entropy }
     }
 }
 
@@ -37,8 +42,12 @@ impl Actor for ScrubActor {
     type Context = Context<Self>;
 
     fn started(&mut self, context: &mut Self::Context) {
+        let first = KeyHash(self.entropy.next_u64()).partition(self.parts.partition_bits());
         // One future per incarnation: a panic in it restarts the actor.
-        let scrub = self.0.clone().scrub_always();
+        let scrub = self
+            .parts
+            .clone()
+            .scrub_always(Scrub::from_partition(first.0));
         context.spawn(actix::fut::wrap_future(scrub));
     }
 }
@@ -46,22 +55,30 @@ impl Actor for ScrubActor {
 impl Supervised for ScrubActor {}
 
 impl AntiEntropyParts {
-    async fn scrub_always(self) {
-        let (mut scrub, mut pass) = (Scrub::default(), ScrubCounters::default());
-        let mut unreadable = BTreeSet::new();
+    async fn scrub_always(self, mut scrub: Scrub) {
+        // The first pass is partial, so its count says nothing.
+        self.pass(&mut scrub).await;
         loop {
-            let Some(scrubbed) = self.scrub(&mut scrub, &mut unreadable).await else {
+            let counted = self.pass(&mut scrub).await;
+            *self.scrubbed.lock() = Some(counted);
+            sleep(PASS_PAUSE).await;
+        }
+    }
+
+    /// Reads up to the last record.
+    async fn pass(&self, scrub: &mut Scrub) -> ScrubCounters {
+        let (mut counted, mut unreadable) = (ScrubCounters::default(), BTreeSet::new());
+        loop {
+            let Some(scrubbed) = self.scrub(scrub, &mut unreadable).await else {
                 sleep(self.pause_after(RANGE_BYTES_MAX as u64)).await;
                 continue;
             };
-            pass += scrubbed.counters;
-            let mut pause = self.pause_after(scrubbed.counters.bytes);
+            counted += scrubbed.counters;
+            sleep(self.pause_after(scrubbed.counters.bytes)).await;
             if scrubbed.is_last {
-                *self.scrubbed.lock() = Some(std::mem::take(&mut pass));
-                *self.unreadable.lock() = std::mem::take(&mut unreadable);
-                pause = pause.max(PASS_PAUSE);
+                *self.unreadable.lock() = unreadable;
+                return counted;
             }
-            sleep(pause).await;
         }
     }
 

@@ -70,6 +70,14 @@ impl Scrubbed {
 }
 
 impl Scrub {
+    /// A scrub whose first pass leaves out the partitions before this one.
+    pub fn from_partition(partition: u16) -> Self {
+        Self {
+            after: Bytes::copy_from_slice(&partition.to_be_bytes()),
+            is_careful: false,
+        }
+    }
+
     /// The next range to read.
     pub fn range(&self) -> Range {
         let next = self.partition().checked_add(1).filter(|_| self.is_careful);
@@ -199,5 +207,17 @@ mod tests {
         scrub.after = key(u16::MAX, b"a").as_bytes().clone();
         assert!(scrub.read(&nothing, &forgettable).is_last);
         assert_eq!(scrub.range(), Scrub::default().range());
+    }
+
+    #[test]
+    fn the_pass_after_one_from_a_partition_begins_with_the_first_key() {
+        let mut scrub = Scrub::from_partition(7);
+        assert!(scrub.range().from.starts_with(&[0, 7]));
+        let rest = RangeRead {
+            entries: Vec::new(),
+            whole: true,
+        };
+        assert!(scrub.read(&rest, &SliceClocks::new()).is_last);
+        assert_eq!(scrub.range().from, Scrub::default().range().from);
     }
 }
