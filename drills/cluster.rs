@@ -95,9 +95,22 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// The nodes that were started and not killed.
+    /// The nodes that were started and not killed, without those that have left the cluster.
     pub fn nodes(&self) -> Vec<u64> {
-        self.processes.borrow().keys().copied().collect()
+        let started: Vec<u64> = self.processes.borrow().keys().copied().collect();
+        started
+            .into_iter()
+            .filter(|node| !self.has_left(*node))
+            .collect()
+    }
+
+    /// Whether a node has ended by itself without an error.
+    pub fn has_left(&self, node: u64) -> bool {
+        let mut processes = self.processes.borrow_mut();
+        let status = processes
+            .get_mut(&node)
+            .and_then(|process| process.try_wait().ok()?);
+        status.is_some_and(|status| status.success())
     }
 
     /// Starts a node on a healthy machine, without waiting for it.
@@ -123,10 +136,10 @@ impl Cluster {
         Ok(())
     }
 
-    /// Ends a node by `kill -9`. Fails if it has ended by itself.
+    /// Ends a node by `kill -9`. Fails if it has ended with an error.
     pub fn kill(&self, node: u64) -> Outcome {
         ensure(
-            !self.has_ended(node)?,
+            !self.has_ended(node)? || self.has_left(node),
             format!("node {node} has ended by itself"),
         )?;
         if let Some(mut process) = self.processes.borrow_mut().remove(&node) {

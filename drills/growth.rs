@@ -10,7 +10,7 @@ use crate::data::{Data, RECORD_OVERHEAD};
 use crate::load::Load;
 use crate::network::peer_bytes;
 use crate::operator::Change::{self, Join, Leave};
-use crate::operator::{commit, settle};
+use crate::operator::{commit, only, settle};
 use crate::outcome::{Outcome, ensure};
 
 const STEPS: [[Change; 2]; 3] = [[Join(2), Join(3)], [Join(4), Join(5)], [Leave(1), Leave(2)]];
@@ -52,6 +52,7 @@ impl Growth {
                 "  {megabytes:.0} MB beside the load, {ratio:.2} times the new copies; {seconds:.0} s, {pace:.0} s/GB"
             );
         }
+        only(&cluster, &[3, 4, 5]).await?;
         load.check(&client).await?;
         data.check(&cluster, 1).await
     }

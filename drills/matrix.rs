@@ -9,7 +9,7 @@ use crate::cluster::{Cluster, Place, serves};
 use crate::data::Data;
 use crate::faults::Faults;
 use crate::load::Load;
-use crate::operator::{Change, commit, delivered, prove_equal, settle, three_copies};
+use crate::operator::{Change, commit, delivered, only, prove_equal, settle, three_copies};
 use crate::outcome::{Outcome, ensure};
 
 /// The changes of each run, from epoch 2 on.
@@ -94,10 +94,7 @@ async fn change(cluster: &Cluster, faults: Faults) -> Outcome<u32> {
 
 async fn check(cluster: &Cluster, data: Data, load: &Load) -> Outcome {
     settle(cluster, 1 + CHANGES.len() as u64).await?;
-    ensure(
-        cluster.nodes() == [3, 4, 5, 6],
-        format!("the members are {:?}", cluster.nodes()),
-    )?;
+    only(cluster, &[3, 4, 5, 6]).await?;
     delivered(cluster).await?;
     prove_equal(cluster).await?;
     let existing = load.check(&cluster.clients().build().await?).await?;

@@ -77,27 +77,35 @@ pub async fn commit(cluster: &Cluster, epoch: u64, changes: &[Change]) -> Outcom
     .await
 }
 
-/// Waits until all nodes have settled this epoch, and stops those that have left as soon as they may be.
+/// Waits until all nodes have settled this epoch, and know that those that leave have no data.
 pub async fn settle(cluster: &Cluster, epoch: u64) -> Outcome {
-    let mut left = Vec::new();
-    for node in cluster.nodes() {
-        let has_left = until(async || {
+    until(async || {
+        for node in cluster.nodes() {
             let known = client_of(node).await?.cluster(None).await?;
-            let leaving = known
+            let is_settled = (known.view.epoch, known.view.phase) == (epoch, Phase::Settled);
+            let drains = known
                 .members
                 .iter()
-                .filter(|member| member.state == MemberState::Leaving);
-            let is_settled = (known.view.epoch, known.view.phase) == (epoch, Phase::Settled);
-            let is_drained = leaving.clone().all(|member| !member.has_data);
+                .any(|member| member.state == MemberState::Leaving && member.has_data);
             ensure(
-                is_settled && is_drained,
+                is_settled && !drains,
                 format!("node {node} knows {known:?}"),
             )?;
-            Ok(leaving.clone().any(|member| member.node.0 == node))
-        });
-        left.extend(has_left.await?.then_some(node));
-    }
-    left.into_iter().try_for_each(|node| cluster.kill(node))
+        }
+        Ok(())
+    })
+    .await
+}
+
+/// Waits until all other nodes have ended by themselves.
+pub async fn only(cluster: &Cluster, nodes: &[u64]) -> Outcome {
+    until(async || {
+        ensure(
+            cluster.nodes() == nodes,
+            format!("the nodes {:?} run", cluster.nodes()),
+        )
+    })
+    .await
 }
 
 /// Lets each node compare itself with all others, and waits until all owners are proven equal.

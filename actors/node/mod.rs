@@ -21,7 +21,7 @@ use cartwheel::limits::BRIDGE_CONNECTIONS_MAX;
 use cartwheel::node::StoreId;
 
 use crate::HostFacts;
-use crate::cluster::{Members, reason_of_loss};
+use crate::cluster::{Departure, Members, reason_of_loss};
 use crate::door::{Acceptor, Services};
 use crate::extension::{Extension, Registered};
 use crate::runtime::{Listener, Runtime};
@@ -62,10 +62,16 @@ pub struct Node {
     pub supervision: Arc<Supervision>,
     /// The members that it knows.
     pub members: Members,
+    departure: Departure,
     runtime: Runtime,
 }
 
 impl Node {
+    /// Waits until an operator has let the node leave, it has handed all its records on, and the members know that.
+    pub async fn has_left(&self) {
+        self.departure.wait().await;
+    }
+
     /// Stops shards and extensions, without waiting for them. Connections end with the shards.
     pub fn stop(&self) {
         self.runtime.shards.stop();
@@ -101,6 +107,12 @@ pub async fn start(options: NodeOptions) -> Result<Node, StartError> {
         client_address,
         bridge_address,
         supervision: parts.supervision,
+        departure: Departure {
+            node: config.node.id,
+            ring: parts.ring,
+            members: parts.members.clone(),
+            peers: parts.peers,
+        },
         members: parts.members,
         runtime: parts.options.runtime,
     })

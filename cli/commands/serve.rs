@@ -20,7 +20,7 @@ use crate::node::{
 };
 use crate::output::{self, Format};
 
-/// Run a node until SIGINT or SIGTERM
+/// Run a node until SIGINT or SIGTERM, or until it has left its cluster
 ///
 /// Flags override environment variables (CARTWHEEL_SECTION__KEY), which override the configuration
 /// file. `config/default.toml` documents every setting.
@@ -150,7 +150,11 @@ async fn until_stopped(
         reason = stopping.reason() => return Ok(reason),
     };
     announce(id.0, &node, format)?;
-    Ok(stopping.reason().await)
+    tokio::select! {
+        biased;
+        reason = stopping.reason() => Ok(reason),
+        () = node.has_left() => Ok(StopReason::Left),
+    }
 }
 
 fn options(
@@ -208,6 +212,9 @@ fn ended(node: String, reason: StopReason) -> Result<(), Failure> {
     match reason {
         StopReason::Asked(signal) => tracing::info!(%node, signal, "stopping"),
         StopReason::Orphaned => tracing::info!(%node, "stopping: standard input was closed"),
+        StopReason::Left => tracing::info!(
+            "stopping: {node} has left the cluster, and has handed on all its records. To bring it back, run `cartwheel cluster join {node}` and start it"
+        ),
         StopReason::Fatal(cause) => return Err(ServeError::GaveUp { node, cause }.into()),
     }
     Ok(())

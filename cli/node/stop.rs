@@ -14,6 +14,8 @@ pub enum StopReason {
     Asked(&'static str),
     /// The parent process ended.
     Orphaned,
+    /// The node has left its cluster.
+    Left,
     /// A fatal error.
     Fatal(String),
 }

@@ -118,6 +118,12 @@ impl MemberList {
 }
 
 impl MemberVersions {
+    /// Whether these are the versions of an entry.
+    pub fn are_of(&self, member: &Member) -> bool {
+        let profile = member.published.as_ref().map(|published| published.version);
+        (self.node, &self.command, self.profile) == (member.node, &member.command, profile)
+    }
+
     /// Whether a member has something newer than these versions.
     fn lacks(&self, member: &Member) -> bool {
         let profile = member.published.as_ref().map(|published| published.version);

@@ -6,8 +6,8 @@
 use std::collections::BTreeSet;
 
 use super::Ring;
-use crate::layout::{FormerMember, Member};
-use crate::membership::MemberList;
+use crate::layout::{FormerMember, Member, Phase};
+use crate::membership::{MemberList, MemberState, MemberVersions};
 use crate::node::NodeId;
 
 impl Ring {
@@ -21,6 +21,30 @@ impl Ring {
     pub fn may_have_data(&self, node: NodeId, list: &MemberList) -> bool {
         let mut departed = self.departed(list);
         self.layout.member(node).is_some() || departed.any(|former| former.node == node)
+    }
+
+    /// Whether a node was told to leave, and has reported that it has no record in the newest epoch.
+    pub fn is_drained(&self, node: NodeId, list: &MemberList) -> bool {
+        let view = self.layout.view();
+        let leaving = list
+            .get(node)
+            .filter(|own| own.command.state == MemberState::Leaving);
+        let published = leaving.and_then(|own| own.published.as_ref());
+        let is_empty = published.is_some_and(|own| own.profile.progress.handed_on >= view.epoch);
+        is_empty && view.phase == Phase::Settled && self.layout.member(node).is_none()
+    }
+
+    /// Whether a node may end for good: it is drained, and a majority of the members have the same entry of it, by their
+    /// digests. So they have its report, without which no delete would be forgotten again, and no command to join.
+    pub fn may_end(
+        &self,
+        node: NodeId,
+        list: &MemberList,
+        digests: &[Vec<MemberVersions>],
+    ) -> bool {
+        let is_same = |known: &&MemberVersions| list.get(node).is_some_and(|own| known.are_of(own));
+        let informed = digests.iter().flatten().filter(is_same).count();
+        self.is_drained(node, list) && 2 * informed > self.layout.members().len()
     }
 
     /// Those of the next epoch, which has these members and this number.
@@ -81,7 +105,7 @@ mod tests {
             handed_on,
             ..Progress::default()
         };
-        let (life, change) = (Life::first(IncarnationId(1)), 0);
+        let (life, change) = (Life::first(IncarnationId(1)), handed_on as u32);
         list.merge(membership::Member {
             published: Some(PublishedProfile {
                 version: ProfileVersion { life, change },
@@ -121,5 +145,30 @@ mod tests {
         assert!(!second.may_have_data(LEAVING, &leaving(2)));
         let third = after(&second, &list(MemberState::Active, 1));
         assert_eq!(third.layout.state().epoch.departed, [], "it is back");
+    }
+
+    fn digest(list: &MemberList) -> Vec<MemberVersions> {
+        let versions = list.iter().map(|member| MemberVersions {
+            node: member.node,
+            command: member.command.clone(),
+            profile: member.published.as_ref().map(|own| own.version),
+            beat: None,
+        });
+        versions.collect()
+    }
+
+    #[test]
+    fn a_node_ends_once_most_members_know_that_it_is_drained() {
+        let first = Layout::first((1..=4).map(member).collect(), 0);
+        let first = Ring::new(Arc::new(first), [Bucket::default_bucket(3)]);
+        let [full, drained] = [1, 2].map(|handed_on| list(MemberState::Leaving, handed_on));
+        let (second, recalled) = (after(&first, &full), list(MemberState::Active, 2));
+        let may_end = |own, known: [_; 2]| second.may_end(LEAVING, own, &known.map(digest));
+        assert!(may_end(&drained, [&drained, &drained]));
+        assert!(!may_end(&full, [&full, &full]));
+        assert!(!may_end(&drained, [&drained, &full]));
+        assert!(!may_end(&drained, [&drained, &recalled]));
+        assert!(!may_end(&recalled, [&recalled, &recalled]));
+        assert!(!first.is_drained(LEAVING, &drained), "nothing is committed");
     }
 }

@@ -116,11 +116,12 @@ impl Cluster {
         process.wait().await.unwrap().code()
     }
 
-    /// Waits until a node has ended by itself.
-    pub async fn ends(&mut self, node: u16) {
+    /// Waits until a node has ended by itself, and gives its exit code.
+    pub async fn ends(&mut self, node: u16) -> Option<i32> {
         let mut process = self.processes[usize::from(node - 1)].take().unwrap();
         let ended = tokio::time::timeout(START_WAIT, process.wait()).await;
         assert!(ended.is_ok(), "node {node} goes on: {}", self.logged(node));
+        ended.unwrap().unwrap().code()
     }
 
     /// Ends all processes at once, none of them waiting for another.

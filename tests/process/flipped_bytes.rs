@@ -105,7 +105,7 @@ impl Run {
         }
         let has_ended = !self.cluster.runs(DAMAGED);
         match number % 2 {
-            _ if has_ended => self.cluster.ends(DAMAGED).await,
+            _ if has_ended => _ = self.cluster.ends(DAMAGED).await,
             0 => self.cluster.kill(DAMAGED).await,
             _ => _ = self.cluster.interrupt(DAMAGED).await,
         }

@@ -111,7 +111,8 @@ async fn a_new_node_takes_the_place_of_an_old_one_while_clients_write() {
     let written = writer.await.unwrap();
 
     assert!(written > 0);
-    cluster.kill(1).await;
+    assert_eq!(cluster.ends(1).await, Some(0));
+    assert!(cluster.logged(1).contains("has left the cluster"));
     for node in 2..=4 {
         let bucket = cluster.client_of(node).await.bucket("default");
         for key in (0..written).map(|number| format!("key-{number}")) {

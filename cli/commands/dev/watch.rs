@@ -65,14 +65,18 @@ fn quoted(word: &str) -> String {
     }
 }
 
-/// Takes nodes off the roster that have ended and that an operator has given up: they can't start again, and the next
+/// Takes nodes off the roster that have ended and that an operator has given up or let leave: they can't start again, and the next
 /// start of the cluster would fail with them.
 async fn drop_given_up(plan: &Plan, ended: &mut BTreeSet<u8>, nodes: &[NodeProcess]) {
     let Ok(Ok(members)) = timeout(ASK_EVERY, members(plan, nodes)).await else {
         return;
     };
     let given_up = members.iter();
-    let given_up = given_up.filter(|member| member.state == MemberState::Removed);
+    let given_up = given_up.filter(|member| match member.state {
+        MemberState::Removed => true,
+        MemberState::Leaving => !member.has_data,
+        MemberState::Joining | MemberState::Active => false,
+    });
     for id in given_up.filter_map(|member| u8::try_from(member.node.0).ok()) {
         let Ok(mut running) = plan.roster().read() else {
             return;
@@ -80,7 +84,7 @@ async fn drop_given_up(plan: &Plan, ended: &mut BTreeSet<u8>, nodes: &[NodeProce
         if ended.remove(&id) && running.remove(&id) && plan.roster().write(&running).is_ok() {
             let node = plan.node(id);
             output::note(&format!(
-                "{} was given up, and is not started again; {} may be deleted",
+                "{} is no member any more, and is not started again; {} may be deleted",
                 node.name(),
                 node.folder.display()
             ));

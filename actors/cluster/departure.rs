@@ -1,0 +1,63 @@
+//! The end of a node that has left its cluster. `src/ring/departures.rs` decides.
+
+use std::time::Duration;
+
+use cartwheel::message::membership::MembersPull;
+use cartwheel::node::NodeId;
+use cartwheel::ring::Ring;
+use futures::future::join_all;
+use tokio::time::sleep;
+
+use super::members::Members;
+use crate::bridge::Peers;
+use crate::runtime::Snapshot;
+
+const CHECK_EVERY: Duration = Duration::from_secs(1);
+
+/// Checks in a row that a node passes before it ends. Meanwhile the members save its report, clients learn the layout,
+/// and an operator who waits at this node sees the end of the change.
+const CHECKS: u32 = 10;
+
+/// Watches for the end of this node's membership.
+pub struct Departure {
+    /// This node.
+    pub node: NodeId,
+    /// The ring.
+    pub ring: Snapshot<Ring>,
+    /// The members.
+    pub members: Members,
+    /// The other nodes.
+    pub peers: Peers,
+}
+
+impl Departure {
+    /// Waits until the cluster needs this node no more.
+    pub async fn wait(&self) {
+        let mut passed = 0;
+        while passed < CHECKS {
+            sleep(CHECK_EVERY).await;
+            passed = if self.may_end().await { passed + 1 } else { 0 };
+        }
+    }
+
+    async fn may_end(&self) -> bool {
+        let (ring, gossip) = (self.ring.current(), self.members.current());
+        if !ring.is_drained(self.node, gossip.list()) {
+            return false;
+        }
+        let members = ring.layout().members().iter();
+        let pulls = members.map(|member| {
+            self.peers.call(
+                member.node,
+                MembersPull {
+                    digest: gossip.digest(),
+                },
+            )
+        });
+        let replies = join_all(pulls).await.into_iter().flatten();
+        let digests: Vec<_> = replies.map(|reply| reply.digest).collect();
+        self.ring
+            .current()
+            .may_end(self.node, self.members.current().list(), &digests)
+    }
+}
