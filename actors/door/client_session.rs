@@ -135,6 +135,8 @@ impl Session {
 
     fn take(&self, frames: &mut Vec<Frame>) {
         self.state.active(self.services.shards.clock.now());
+        let view = self.services.shards.ring.read().layout().view();
+        self.outbox.set_epoch(view.epoch);
         let mut requests = self.services.shards.requests();
         for frame in frames.drain(..) {
             self.dispatch(frame, &mut requests);

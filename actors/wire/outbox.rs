@@ -5,7 +5,7 @@
 //! a large record doesn't delay small ones. The senders' credits bound the queue.
 
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::{Bytes, BytesMut};
@@ -32,6 +32,8 @@ pub struct Outbox {
     request_bytes: AtomicUsize,
     answered: Notify,
     unwritten: AtomicUsize,
+    /// For clients: the epoch of the layout when their last request arrived.
+    epoch: AtomicU64,
 }
 
 #[derive(Debug, Default)]
@@ -77,6 +79,7 @@ impl Outbox {
             request_bytes: AtomicUsize::new(0),
             answered: Notify::new(),
             unwritten: AtomicUsize::new(0),
+            epoch: AtomicU64::new(0),
         }
     }
 
@@ -192,6 +195,16 @@ impl Outbox {
     /// Whether the outbox is closed.
     pub fn is_closed(&self) -> bool {
         self.queue().closed
+    }
+
+    /// Sets the epoch that replies to a client name.
+    pub fn set_epoch(&self, epoch: u64) {
+        self.epoch.store(epoch, Ordering::Relaxed);
+    }
+
+    /// The epoch that replies to a client name.
+    pub fn epoch(&self) -> u64 {
+        self.epoch.load(Ordering::Relaxed)
     }
 
     /// Counts a received request.

@@ -143,7 +143,7 @@ impl Target {
             } => {
                 let outcome = unless_full(&outbox, kind, encoded(outcome));
                 // A closed connection gets no reply, but its credits are counted all the same.
-                let _ = outbox.push(&reply_frame(kind, call, outcome));
+                let _ = outbox.push(&reply_frame(kind, call, outcome).in_epoch(outbox.epoch()));
                 outbox.request_answered(bytes);
             }
             Self::BatchSlot { batch, slot } => batch.fill(slot, encoded(outcome)),

@@ -79,7 +79,8 @@ impl ClientBuilder {
         self
     }
 
-    /// Lets the client ask for the layout of the cluster every ten seconds. It then sends each request for one key to an
+    /// Lets the client ask for the layout of the cluster every ten seconds, and at once when a reply names a newer
+    /// one. It then sends each request for one key to an
     /// owner, which saves a hop between nodes, and connects to nodes that have joined. Without this it uses only the given
     /// endpoints, by turns.
     pub fn follow_layout(mut self) -> Self {

@@ -7,10 +7,14 @@ use cartwheel::bucket::Bucket;
 use cartwheel::key::{BucketId, KeyHash};
 use cartwheel::message::client::RingDescription;
 use cartwheel::node::NodeId;
+use tokio::sync::Notify;
 
 /// The layout of a cluster, as one of its nodes has described it.
 #[derive(Debug)]
 pub(crate) struct Directory {
+    epoch: u64,
+    /// Notified by replies from a newer epoch.
+    outdated: Notify,
     partition_bits: u8,
     /// For each partition the endpoints of its nodes, in order of preference.
     nodes: Vec<Vec<usize>>,
@@ -41,6 +45,8 @@ impl Directory {
         let nodes = ring.owners.iter();
         let buckets = buckets.into_iter();
         Self {
+            epoch: ring.epoch,
+            outdated: Notify::new(),
             near: near.collect(),
             partition_bits: u8::try_from(ring.partitions.trailing_zeros()).unwrap_or_default(),
             nodes: nodes
@@ -50,6 +56,18 @@ impl Directory {
                 .map(|bucket| (bucket.name, (bucket.id, usize::from(bucket.n))))
                 .collect(),
         }
+    }
+
+    /// Takes the epoch of a reply.
+    pub(crate) fn observe(&self, epoch: u64) {
+        if epoch > self.epoch {
+            self.outdated.notify_one();
+        }
+    }
+
+    /// Waits for a reply from a newer epoch.
+    pub(crate) async fn outdated(&self) {
+        self.outdated.notified().await;
     }
 
     /// The endpoints in the client's own zone; none if it has not named one.

@@ -59,6 +59,13 @@ impl Exchange {
         Self { directory, ..self }
     }
 
+    /// Waits until the owners of keys are unknown or outdated.
+    pub(crate) async fn outdated(&self) {
+        if let Some(directory) = &self.directory {
+            directory.outdated().await;
+        }
+    }
+
     /// The endpoints of a key's owners, as far as they are known.
     pub(crate) fn owners(&self, bucket: &str, key: &[u8]) -> &[usize] {
         let directory = self.directory.as_ref();
@@ -124,6 +131,9 @@ impl Exchange {
             endpoints.replied(link.endpoint, kind, began, &reply);
             let endpoint = self.settings.endpoints[link.endpoint].clone();
             let duration = began.elapsed();
+            if let (Some(directory), Ok(frame)) = (directory, &reply) {
+                directory.observe(frame.epoch());
+            }
             match reply {
                 Ok(frame) => return Ok((frame, attempts.into_route(endpoint, duration))),
                 Err(failure) => attempts.next(endpoint, duration, failure).await?,

@@ -5,7 +5,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
 use cartwheel::message::client::{BucketList, Ring, RingDescription};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use tracing::debug;
 
 use crate::attempts::Effect;
@@ -16,6 +16,9 @@ use crate::time_limit::TimeLimit;
 
 /// The time between two looks at the layout, as in the paper.
 const LOOK_EVERY: Duration = Duration::from_secs(10);
+
+/// The shortest time between two looks: the node that is asked may not know the newest epoch yet.
+const LOOK_PAUSE: Duration = Duration::from_millis(500);
 
 /// The connections for new requests. Those in flight keep the ones that they began with.
 #[derive(Debug)]
@@ -35,14 +38,16 @@ impl Current {
     }
 }
 
-/// Asks one node after the other for the layout, for ever.
+/// Asks one node after the other for the layout, for ever, and early after a reply from a newer epoch.
 pub(crate) async fn follow(current: Arc<Current>) {
     loop {
         match refreshed(&current.get()).await {
             Ok(next) => current.replace(next),
             Err(error) => debug!(%error, "no node has described the layout"),
         }
-        sleep(LOOK_EVERY).await;
+        sleep(LOOK_PAUSE).await;
+        // The timeout is the usual reason for a look.
+        let _ = timeout(LOOK_EVERY - LOOK_PAUSE, current.get().outdated()).await;
     }
 }
 

@@ -82,7 +82,8 @@ pub struct Frame {
     pub flags: Flags,
     /// Id that pairs a reply with its request; zero where items carry their own operation ids.
     pub call: u64,
-    /// Time that the sender will still wait; zero: up to the receiver's own limit.
+    /// Time that the sender will still wait; zero: up to the receiver's own limit. In a reply to a client:
+    /// the [epoch](Self::epoch).
     pub remaining_ms: u32,
     /// The message as MessagePack.
     pub body: Bytes,
@@ -112,6 +113,21 @@ pub struct Begun {
 }
 
 impl Frame {
+    /// This reply with the epoch of the node's layout, or the greatest that fits.
+    #[must_use]
+    pub fn in_epoch(self, epoch: u64) -> Self {
+        let remaining_ms = u32::try_from(epoch).unwrap_or(u32::MAX);
+        Self {
+            remaining_ms,
+            ..self
+        }
+    }
+
+    /// The epoch that the sender of this reply has reached at least; zero if it names none.
+    pub fn epoch(&self) -> u64 {
+        self.remaining_ms.into()
+    }
+
     /// Reads the header at the front of a buffer that holds an incomplete frame.
     pub fn begun(buffer: &[u8]) -> Option<Begun> {
         let header = buffer.first_chunk::<HEADER_LEN>()?;

@@ -67,6 +67,7 @@ fn a_client_s_answer_ends_its_connection_behind_the_answers_to_its_questions() {
         raw.send(&bytes).await;
         let first = raw.answer().await.expect("the answer to what came before");
         assert_eq!((first.call, first.flags), (7, Flags::REPLY));
+        assert_eq!(first.epoch(), 1);
         let last = raw.answer().await.expect("a farewell");
         assert_eq!((last.kind, last.call), (Kind(0), 0));
         let error: RequestError = decode(last.kind, &last.body).unwrap();

@@ -8,6 +8,7 @@ mod bad_answers;
 mod batches;
 mod deadlines;
 mod endpoints;
+mod following;
 mod outages;
 mod pipelining;
 mod request_ids;

@@ -36,11 +36,11 @@ fn exchange() -> Vec<(&'static str, Frame)> {
         ("Hello", request::<Hello>(1, 2_000, &hello())),
         ("Welcome", reply(Hello::KIND, 1, &welcome())),
         ("Put", request::<Put>(2, 4_900, &put())),
-        ("PutDone", reply(Put::KIND, 2, &put_done())),
+        ("PutDone", reply(Put::KIND, 2, &put_done()).in_epoch(1)),
         ("Get", request::<Get>(3, 4_900, &get("default"))),
-        ("Got", reply(Get::KIND, 3, &got())),
+        ("Got", reply(Get::KIND, 3, &got()).in_epoch(1)),
         ("Unknown bucket", request::<Get>(4, 4_900, &get("cards"))),
-        ("Refused", refusal(Get::KIND, 4)),
+        ("Refused", refusal(Get::KIND, 4).in_epoch(1)),
     ]
 }
 
