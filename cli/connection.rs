@@ -4,7 +4,7 @@ use std::future::Future;
 use std::io;
 use std::time::Duration;
 
-use cartwheel_client::Client;
+use cartwheel_client::{Client, ClientBuilder};
 
 use crate::arguments::Target;
 use crate::endpoint::Endpoint;
@@ -26,12 +26,16 @@ impl Target {
 
     /// Connects to these endpoints, with the timeout of this target.
     pub async fn connect_to(&self, endpoints: &[Endpoint]) -> Result<Client, Failure> {
-        let builder = Client::builder()
+        Ok(self.builder(endpoints).build().await?)
+    }
+
+    /// The builder of such a client.
+    pub fn builder(&self, endpoints: &[Endpoint]) -> ClientBuilder {
+        Client::builder()
             .endpoints(endpoints.iter().map(Endpoint::as_str))
             .timeout(self.timeout())
             .connect_timeout(self.timeout())
-            .name(NAME);
-        Ok(builder.build().await?)
+            .name(NAME)
     }
 }
 

@@ -18,6 +18,7 @@ mod list;
 mod put;
 mod repair;
 mod ring;
+mod salvage;
 mod serve;
 mod status;
 mod transfers;
@@ -50,6 +51,7 @@ pub enum Command {
     Repair(OnCluster<repair::Repair>),
     Ring(OnCluster<ring::Ring>),
     Cluster(OnCluster<cluster::Cluster>),
+    Salvage(OnCluster<salvage::Salvage>),
     Bench(OnCluster<bench::Bench>),
     CheckConfig(check_config::CheckConfig),
     Completions(completions::Completions),
@@ -90,6 +92,7 @@ pub fn run(arguments: Arguments, extensions: Vec<Extension>) -> Result<(), Failu
         Command::Repair(on) => on.command.run(&on.target, format),
         Command::Ring(on) => on.command.run(&on.target, format),
         Command::Cluster(on) => on.command.run(&on.target, format),
+        Command::Salvage(on) => on.command.run(&on.target, format, &extensions),
         Command::Bench(on) => on.command.run(&on.target, format),
         Command::CheckConfig(command) => command.run(format, &extensions),
         Command::Completions(command) => command.run(),

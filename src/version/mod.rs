@@ -32,6 +32,7 @@ mod request;
 mod secret_digest;
 mod stamp;
 mod successor;
+mod unseen;
 
 pub use attributes::Attributes;
 pub use context::{Context, ContextError, ContextSecret};

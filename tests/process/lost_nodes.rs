@@ -11,7 +11,7 @@ use crate::dev::{Dev, interrupt, wait_until_gone};
 use crate::ports;
 
 /// Repeats a command until the nodes that it gives up count as down.
-async fn run_once_down(words: &[&str]) -> Ended {
+pub async fn run_once_down(words: &[&str]) -> Ended {
     loop {
         let ended = run(words).await;
         if !ended.stderr.contains("try again in") {

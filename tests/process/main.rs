@@ -32,6 +32,7 @@ mod ports;
 mod quick_start;
 mod resized;
 mod resumed_import;
+mod salvage;
 mod standard_streams;
 mod start_and_stop;
 mod tombstones;

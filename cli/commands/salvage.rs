@@ -1,0 +1,191 @@
+//! `cartwheel salvage --config FILE` (decision 59).
+
+mod lost_store;
+mod offer;
+mod report;
+
+use std::path::PathBuf;
+
+use bytes::Bytes;
+use cartwheel::bucket::Bucket;
+use cartwheel::config::Config;
+use cartwheel::membership::MemberState;
+use cartwheel::store::StoredKey;
+use cartwheel_actors::extension::Extension;
+use cartwheel_client::Client;
+use clap::{Args, ValueHint};
+use futures::future::join_all;
+
+use crate::arguments::Target;
+use crate::configuration::{self, Sources};
+use crate::failure::Failure;
+use crate::output::{self, Format};
+use crate::policy::policy;
+use crate::{connection, node};
+use lost_store::{LostStore, refused};
+use offer::Offers;
+use report::{Line, Report};
+
+/// Offer the cluster the values on the disk of a node that was declared lost
+///
+/// Run it on the machine of that node, which must be stopped. It prints a line for each key with values that the
+/// cluster lacks, and changes nothing there without --write. Look at the lines first: the cluster forgets deletes and
+/// replaced values within minutes, so some of these values may have been removed on purpose. Deletes that only
+/// the lost node has are not repeated. Opening the store changes its files: copy a damaged one first.
+#[derive(Debug, Args)]
+pub struct Salvage {
+    /// Only the keys of this bucket
+    bucket: Option<String>,
+    /// Configuration file of the lost node
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    config: PathBuf,
+    /// Directory of its store (node.data_dir)
+    #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
+    data: Option<String>,
+    /// Only the keys that begin with this
+    #[arg(long, default_value = "", hide_default_value = true)]
+    prefix: String,
+    /// Put the values as new writes: beside those that are there, or over older ones where the last writer wins
+    #[arg(long)]
+    write: bool,
+    /// Where the last writer wins, OVERWRITE newer values and deletes, too. For keys whose newer value came from the
+    /// salvage of another node
+    #[arg(long, requires_all = ["write", "bucket", "prefix"])]
+    older: bool,
+    /// Go on although the disk has damaged the store's log, without the writes behind the damage
+    #[arg(long)]
+    accept_lost_writes: bool,
+}
+
+impl Salvage {
+    pub fn run(
+        self,
+        target: &Target,
+        format: Option<Format>,
+        extensions: &[Extension],
+    ) -> Result<(), Failure> {
+        let (config, memory, _) = node::load(self.sources()?, extensions)?;
+        let store = LostStore::open(&config, memory, self.accept_lost_writes)?;
+        let (buckets, mut report) = (store.buckets()?, Report::new(format));
+        connection::block_on(async {
+            let offers = self.connect(target, &config).await?;
+            for partition in (0..=u16::MAX).take(config.ring.partitions as usize) {
+                self.offer_partition((&store, &buckets), partition, &offers, &mut report)
+                    .await?;
+            }
+            report.finish()
+        })
+    }
+
+    fn sources(&self) -> Result<Sources, Failure> {
+        let mut sources = Sources::default();
+        sources.file(&self.config)?;
+        sources.environment(configuration::variables())?;
+        if let Some(data) = &self.data {
+            sources.setting("--data", "node.data_dir", data)?;
+        }
+        Ok(sources)
+    }
+
+    async fn connect(&self, target: &Target, config: &Config) -> Result<Offers, Failure> {
+        let client = target
+            .builder(&target.endpoints)
+            .cluster(config.cluster.id)
+            .build()
+            .await?;
+        if self.write {
+            check_lost(&client, config).await?;
+        }
+        let buckets = match &self.bucket {
+            Some(name) => vec![policy(&client, name).await?],
+            None => client.buckets().await?,
+        };
+        Ok(Offers {
+            owners: u8::try_from(client.ring().await?.members.len()).unwrap_or(u8::MAX),
+            client,
+            buckets,
+            secret: config.cluster.secret.clone(),
+            writes: self.write,
+            writes_older: self.older,
+        })
+    }
+
+    /// A damaged block costs the rest of its partition, and no more.
+    async fn offer_partition(
+        &self,
+        (store, buckets): (&LostStore<'_>, &[Bucket]),
+        partition: u16,
+        offers: &Offers,
+        report: &mut Report,
+    ) -> Result<(), Failure> {
+        let mut after = Bytes::new();
+        loop {
+            let page = match store.page(partition, &after) {
+                Ok(page) => page,
+                Err(error) => {
+                    return report.add(&Line::failed(format!(
+                        "the rest of partition {partition}: {error}"
+                    )));
+                }
+            };
+            let Some((last, _)) = page.last() else {
+                return Ok(());
+            };
+            let lines = join_all(page.iter().map(|entry| self.offer(entry, buckets, offers))).await;
+            lines
+                .iter()
+                .flatten()
+                .try_for_each(|line| report.add(line))?;
+            after = last.clone();
+        }
+    }
+
+    /// Nothing for a key that is not chosen.
+    async fn offer(
+        &self,
+        (stored, record): &(Bytes, Bytes),
+        buckets: &[Bucket],
+        offers: &Offers,
+    ) -> Option<Line> {
+        let Some((bucket, key)) = locate(stored, buckets) else {
+            return Some(Line::failed(format!(
+                "the store does not know the bucket of {}",
+                output::readable(stored)
+            )));
+        };
+        let is_other = self.bucket.as_ref().is_some_and(|chosen| *chosen != bucket);
+        if is_other || !key.starts_with(self.prefix.as_bytes()) {
+            return None;
+        }
+        let mut line = Line {
+            bucket,
+            key: output::readable(&key),
+            ..Line::default()
+        };
+        let outcome = offers
+            .offer(&line.bucket, &key, record, &mut line.offered)
+            .await;
+        line.error = outcome.err().map(|error| error.to_string());
+        Some(line)
+    }
+}
+
+/// A member that comes back brings its values itself, and they would be there twice.
+async fn check_lost(client: &Client, config: &Config) -> Result<(), Failure> {
+    let (node, members) = (config.node.id, client.cluster(None).await?.members);
+    if members
+        .iter()
+        .any(|member| member.node == node && member.state != MemberState::Removed)
+    {
+        let cause =
+            format!("{node} was not given up: start it, and it hands its records on by itself");
+        return Err(refused(config.node.data_dir.as_ref(), cause));
+    }
+    Ok(())
+}
+
+fn locate(stored: &Bytes, buckets: &[Bucket]) -> Option<(String, Bytes)> {
+    let stored = StoredKey::parse(stored.clone()).ok()?;
+    let bucket = buckets.iter().find(|bucket| bucket.id == stored.bucket())?;
+    Some((bucket.name.clone(), stored.key()))
+}

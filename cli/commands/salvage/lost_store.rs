@@ -1,0 +1,83 @@
+//! The store of a stopped node, page by page.
+
+use std::path::Path;
+
+use bytes::Bytes;
+use cartwheel::bucket::Bucket;
+use cartwheel::config::{Config, MemoryParts};
+use cartwheel::layout::LayoutState;
+use cartwheel::limits::N_DEFAULT;
+use cartwheel::store::{Family, successor};
+use cartwheel_storage::{holds_store, is_open};
+
+use crate::failure::Failure;
+use crate::node::NodeStore;
+
+/// Records in memory, and keys in flight.
+const PAGE: usize = 32;
+
+/// An open store without a node.
+pub struct LostStore<'a> {
+    store: NodeStore,
+    path: &'a Path,
+}
+
+impl<'a> LostStore<'a> {
+    pub fn open(
+        config: &'a Config,
+        memory: MemoryParts,
+        accept_lost_writes: bool,
+    ) -> Result<Self, Failure> {
+        let path = Path::new(&config.node.data_dir);
+        if !holds_store(path) {
+            return Err(refused(
+                path,
+                "it holds no store: name the directory of the lost node with --data",
+            ));
+        }
+        if is_open(path) {
+            return Err(refused(
+                path,
+                "its node runs: only a stopped node can be salvaged",
+            ));
+        }
+        let store = NodeStore::open(config, memory, &[], None, accept_lost_writes)?;
+        Ok(Self { store, path })
+    }
+
+    /// The buckets as the node knew them: beyond a cut the same id may have gone to another name.
+    pub fn buckets(&self) -> Result<Vec<Bucket>, Failure> {
+        let mut buckets = vec![Bucket::default_bucket(N_DEFAULT)];
+        let key = Bytes::from_static(LayoutState::KEY);
+        for (_, layout) in self.scan(Family::Meta, &key, &successor(&key))? {
+            let layout = LayoutState::parse(&layout).map_err(|cause| refused(self.path, cause))?;
+            buckets.extend(layout.epoch.buckets);
+        }
+        Ok(buckets)
+    }
+
+    /// The next records of a partition behind a stored key; none at its end.
+    pub fn page(&self, partition: u16, after: &Bytes) -> Result<Vec<(Bytes, Bytes)>, Failure> {
+        let [high, low] = partition.to_be_bytes();
+        let from = successor(after).max(Bytes::copy_from_slice(&[high, low]));
+        self.scan(Family::Objects, &from, &[high, low, u8::MAX])
+    }
+
+    fn scan(
+        &self,
+        family: Family,
+        from: &[u8],
+        until: &[u8],
+    ) -> Result<Vec<(Bytes, Bytes)>, Failure> {
+        let entries = self.store.shared().scan(family, from, until, PAGE);
+        entries.map_err(|cause| refused(self.path, cause))
+    }
+}
+
+pub fn refused(path: &Path, cause: impl ToString) -> Failure {
+    Failure::File {
+        action: "salvage",
+        path: path.to_owned(),
+        cause: std::io::Error::other(cause.to_string()),
+    }
+}

@@ -1,0 +1,98 @@
+//! The lines and the totals of a salvage.
+
+use serde::Serialize;
+
+use super::offer::Offered;
+use crate::failure::Failure;
+use crate::output::{self, Format};
+
+/// The outcome for one key.
+#[derive(Default, Serialize)]
+pub struct Line {
+    pub bucket: String,
+    pub key: String,
+    #[serde(flatten)]
+    pub offered: Offered,
+    pub error: Option<String>,
+}
+
+impl Line {
+    /// A failure that has no key.
+    pub fn failed(error: String) -> Self {
+        Self {
+            error: Some(error),
+            ..Self::default()
+        }
+    }
+
+    fn as_text(&self) -> String {
+        let Offered {
+            present,
+            missing,
+            older,
+            written,
+        } = self.offered;
+        let outcome = match (&self.error, older) {
+            (Some(error), _) => format!("failed: {error}"),
+            (None, 0) => format!("{present} present, {missing} missing, {written} written"),
+            (None, _) => format!("{present} present, {older} missing but older, {written} written"),
+        };
+        format!("{}\t{}\t{outcome}", self.bucket, self.key)
+    }
+}
+
+#[derive(Default)]
+pub struct Report {
+    format: Option<Format>,
+    keys: u64,
+    missing: usize,
+    written: usize,
+    failed: u64,
+}
+
+impl Report {
+    pub fn new(format: Option<Format>) -> Self {
+        Self {
+            format,
+            ..Self::default()
+        }
+    }
+
+    /// Counts a line, and prints it unless the cluster has all values.
+    pub fn add(&mut self, line: &Line) -> Result<(), Failure> {
+        self.keys += 1;
+        self.missing += line.offered.missing;
+        self.written += line.offered.written;
+        self.failed += u64::from(line.error.is_some());
+        if line.offered.missing == 0 && line.error.is_none() {
+            return Ok(());
+        }
+        // Not as a failure of the output: a closed pipe would then pass for a complete salvage.
+        let (action, path) = ("finish the salvage without", "standard output".into());
+        output::show(self.format, line, Line::as_text).map_err(|cause| Failure::File {
+            action,
+            path,
+            cause,
+        })
+    }
+
+    pub fn finish(self) -> Result<(), Failure> {
+        let Self {
+            keys,
+            missing,
+            written,
+            failed,
+            ..
+        } = self;
+        output::note(&format!(
+            "{keys} keys compared, {missing} values missing, {written} written"
+        ));
+        match failed {
+            0 => Ok(()),
+            _ => Err(Failure::Transfer {
+                failed,
+                items: keys,
+            }),
+        }
+    }
+}
