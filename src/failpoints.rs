@@ -175,11 +175,13 @@ pub enum PlantedBug {
     KeepTheGhosts = 81,
     /// A pull names a node of a tree together with its ancestor.
     PullOverlappingNodes = 82,
+    /// A pull ends with its first reply, though that names a key to go on from.
+    LoseTheCursor = 83,
 }
 
 impl PlantedBug {
     /// Every bug with its name.
-    pub const ALL: [(&'static str, Self); 82] = [
+    pub const ALL: [(&'static str, Self); 83] = [
         ("acknowledge-before-write", Self::AcknowledgeBeforeWrite),
         ("skip-the-overlay", Self::SkipTheOverlay),
         ("reuse-an-origin", Self::ReuseAnOrigin),
@@ -268,6 +270,7 @@ impl PlantedBug {
         ("keep-the-covered", Self::KeepTheCovered),
         ("keep-the-ghosts", Self::KeepTheGhosts),
         ("pull-overlapping-nodes", Self::PullOverlappingNodes),
+        ("lose-the-cursor", Self::LoseTheCursor),
     ];
 
     /// The bug with this name.

@@ -130,7 +130,9 @@ impl Pulling {
             !pulled.through.is_empty() && until > pulled.through
         };
         let (left, done): (Vec<_>, Vec<_>) = self.nodes.drain(..).partition(is_left);
-        self.nodes = left;
+        if !failpoints::is_planted(PlantedBug::LoseTheCursor) {
+            self.nodes = left;
+        }
         let unread = done.iter().filter(|own| own.sums.is_some());
         self.unclear.extend(unread.map(|own| own.node));
         Ok(())

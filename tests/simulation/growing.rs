@@ -117,3 +117,12 @@ fn a_founder_that_lost_its_disk_gets_what_it_lacks_from_those_that_joined() {
             .assert_clean();
     }
 }
+
+#[test]
+fn a_copy_goes_on_after_a_crash_of_either_end() {
+    for seed in 1..=2 {
+        crate::cases::interrupted_copies::simulation(seed)
+            .run()
+            .assert_clean();
+    }
+}

@@ -24,7 +24,11 @@ enum Shown {
 use Shown::{By, In};
 
 /// Each bug, and what shows it soonest.
-const BUGS: [(PlantedBug, Shown); 82] = [
+const BUGS: [(PlantedBug, Shown); 83] = [
+    (
+        PlantedBug::LoseTheCursor,
+        In(cases::interrupted_copies::simulation),
+    ),
     (
         PlantedBug::PullOverlappingNodes,
         In(cases::full_trees::simulation),

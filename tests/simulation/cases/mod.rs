@@ -11,6 +11,7 @@ pub mod flood;
 pub mod forgotten;
 pub mod full_trees;
 pub mod hints;
+pub mod interrupted_copies;
 pub mod keys;
 pub mod last_writers;
 pub mod late_answers;
