@@ -80,32 +80,43 @@ struct Cluster {
     mail: VecDeque<(NodeId, NodeId, Mail)>,
     numbers: Numbers,
     answered: usize,
+    /// Requests and replies between nodes.
+    messages: u32,
 }
 
 impl Cluster {
-    fn new() -> Self {
-        let ids = [NodeId(1), NodeId(2), NodeId(3)];
+    fn new(nodes: u64) -> Self {
+        let ids: Vec<_> = (1..=nodes).map(NodeId).collect();
         let member = |node| Member {
             node,
             client: String::new(),
             bridge: String::new(),
         };
-        let layout = Layout::first(ids.map(member).into(), 8);
+        let layout = Layout::first(ids.iter().copied().map(member).collect(), 8);
         let ring = Arc::new(Ring::new(Arc::new(layout), [Bucket::default_bucket(3)]));
         let mut numbers = Numbers(0);
-        let nodes = ids.map(|id| node(id, &ids, &ring, &mut numbers));
+        let nodes = ids
+            .iter()
+            .map(|id| node(*id, &ids, &ring, &mut numbers))
+            .collect();
         Self {
             ring,
-            nodes: nodes.into(),
+            nodes,
             mail: VecDeque::new(),
             numbers,
             answered: 0,
+            messages: 0,
         }
     }
 
     /// Runs requests, which come to the first node in one burst, to their answers.
     fn run(&mut self, demands: Vec<Demand>) -> usize {
         self.answered = 0;
+        self.start(0, demands);
+        self.finish()
+    }
+
+    fn start(&mut self, at: usize, demands: Vec<Demand>) {
         let mut wishes = Vec::new();
         for (client, demand) in (0..).zip(demands) {
             let request = ClientRequest {
@@ -115,10 +126,26 @@ impl Cluster {
                 repeated: false,
                 forwarded_by: None,
             };
-            let coordinator = &mut self.nodes[0].coordinator;
+            let coordinator = &mut self.nodes[at].coordinator;
             coordinator.start(request, NOW, WallTime(0), &mut wishes);
         }
-        self.wishes(0, wishes);
+        self.wishes(at, wishes);
+    }
+
+    /// Puts all keys, each through an owner, in bursts that grow with the cluster.
+    fn fill(&mut self) {
+        for number in 0..KEYS {
+            let target = self.ring.locate("default", &key(number));
+            let owner = target.expect("the bucket exists").owners()[0];
+            self.start(owner.0 as usize - 1, vec![Demand::Put(put(number))]);
+            if (number as usize).is_multiple_of(16 * self.nodes.len()) {
+                self.finish();
+            }
+        }
+        assert_eq!(self.finish(), KEYS as usize);
+    }
+
+    fn finish(&mut self) -> usize {
         loop {
             (0..self.nodes.len()).for_each(|at| self.flush(at));
             if self.mail.is_empty() {
@@ -147,6 +174,7 @@ impl Cluster {
         let Some((from, to, mail)) = self.mail.pop_front() else {
             return;
         };
+        self.messages += 1;
         let at = usize::try_from(to.0 - 1).unwrap_or(0);
         let coordinator = &mut self.nodes[at].coordinator;
         let mut wishes = Vec::new();
@@ -305,7 +333,7 @@ fn gets(round: u32) -> Vec<Demand> {
 
 /// Fresh keys as long as there are some, since blind writes pile up siblings.
 fn coordinator(criterion: &mut Criterion) {
-    let mut cluster = Cluster::new();
+    let mut cluster = Cluster::new(3);
     let mut group = criterion.benchmark_group("coordinator");
     group.throughput(Throughput::Elements(u64::from(BATCH)));
     for round in 0..KEYS / BATCH {
@@ -320,7 +348,7 @@ fn coordinator(criterion: &mut Criterion) {
     });
     group.bench_function("64 puts of fresh keys", |bencher| {
         bencher.iter_batched_ref(
-            Cluster::new,
+            || Cluster::new(3),
             |cluster| black_box(cluster.run(puts(1))),
             criterion::BatchSize::SmallInput,
         );
@@ -328,5 +356,29 @@ fn coordinator(criterion: &mut Criterion) {
     group.finish();
 }
 
-criterion_group!(benches, coordinator);
+/// Does a put cost more in a larger cluster?
+fn growth(criterion: &mut Criterion) {
+    let mut group = criterion.benchmark_group("100000 puts");
+    group
+        .throughput(Throughput::Elements(KEYS.into()))
+        .sample_size(10);
+    for nodes in [3, 10, 30, 100] {
+        let mut counted = Cluster::new(nodes);
+        counted.fill();
+        let messages = f64::from(counted.messages) / f64::from(KEYS);
+        group.bench_function(
+            format!("{nodes} nodes, {messages} messages each"),
+            |bencher| {
+                bencher.iter_batched_ref(
+                    || Cluster::new(nodes),
+                    Cluster::fill,
+                    criterion::BatchSize::PerIteration,
+                );
+            },
+        );
+    }
+    group.finish();
+}
+
+criterion_group!(benches, coordinator, growth);
 criterion_main!(benches);
