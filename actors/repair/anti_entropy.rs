@@ -19,7 +19,6 @@ use actix::{
     SpawnHandle, Supervised, WrapFuture,
 };
 use cartwheel::counters::ScrubCounters;
-use cartwheel::handoff::DeliveryPace;
 use cartwheel::layout::{Phase, View};
 use cartwheel::merkle::{
     Closing, Compared, Comparisons, Exchanged, Forgetting, Proofs, SliceClocks, SliceState,
@@ -83,7 +82,6 @@ pub struct AntiEntropyParts {
 /// Compares the trees of this node with those of its peers.
 pub struct AntiEntropyActor {
     pub(super) parts: AntiEntropyParts,
-    pace: DeliveryPace,
     comparisons: Comparisons,
     pub(super) forgetting: Forgetting,
     closing: Closing,
@@ -112,7 +110,6 @@ impl AntiEntropyActor {
             proofs: Proofs::default(),
             following: (ring.layout().view(), others),
             parts,
-            pace: DeliveryPace::default(),
             step: Step::Paused,
         }
     }
@@ -157,15 +154,11 @@ impl AntiEntropyActor {
             return self.compare_soon(context);
         }
         self.step = Step::Comparing;
-        let (parts, mut pace) = (self.parts.clone(), std::mem::take(&mut self.pace));
+        let parts = self.parts.clone();
         let started = parts.shards.clock.now();
         let complete_as_of = self.comparisons.complete_as_of(peer);
-        let comparison = async move {
-            let outcome = parts.compare(peer, complete_as_of, &mut pace).await;
-            (outcome, pace)
-        };
-        let ended = move |(outcome, pace), actor: &mut Self, context: &mut Context<Self>| {
-            actor.pace = pace;
+        let comparison = async move { parts.compare(peer, complete_as_of).await };
+        let ended = move |outcome, actor: &mut Self, context: &mut Context<Self>| {
             actor.compared(peer, started, outcome, context);
             actor.compare_soon(context);
         };

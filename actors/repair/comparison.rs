@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cartwheel::failpoints::{self, PlantedBug};
-use cartwheel::handoff::{Delivered, DeliveryPace};
+use cartwheel::handoff::{CopyPace, Delivered};
 use cartwheel::merkle::{
     Compared, Ended, Exchange, Exchanged, Found, PullError, SliceClocks, TreeNode,
 };
@@ -17,7 +17,7 @@ use cartwheel::time::WallTime;
 use cartwheel::version::Origin;
 
 use super::AntiEntropyParts;
-use super::foreground::foreground;
+use super::foreground::end_step;
 use super::record_pulls::Pulled;
 use super::trees::sums;
 use crate::bridge::CallError;
@@ -72,7 +72,6 @@ impl AntiEntropyParts {
         &self,
         peer: NodeId,
         complete_as_of: Option<WallTime>,
-        pace: &mut DeliveryPace,
     ) -> Result<(Compared, Exchanged), ComparisonError> {
         let mut exchange = self.begin(peer, complete_as_of).await?;
         if failpoints::is_planted(PlantedBug::JoinTheClockFirst) {
@@ -83,18 +82,21 @@ impl AntiEntropyParts {
             as_of: exchange.as_of,
             ..Compared::default()
         };
+        let pace = &mut CopyPace::default();
         loop {
             match exchange.descent.next(pace.at_once().into()) {
                 Found::Inner(nodes) => self.descend(peer, nodes, &mut exchange).await?,
                 Found::Records(nodes) => {
                     found.nodes += nodes.len() as u64;
+                    let began = self.shards.clock.now();
                     let outcome = self.pull_records(peer, &nodes, &exchange).await;
                     let goes_on = exchange.descent.ended(&nodes, end_of(&outcome));
                     match outcome {
                         Ok(pulled) => {
                             found.add(pulled.merged);
                             found.compared += pulled.compared;
-                            pace.observe(pulled.merged, foreground(&self.shards));
+                            end_step(&self.shards, pace, began, pulled.merged, pulled.requests)
+                                .await;
                             self.report_stored(pulled.merged, pace);
                         }
                         Err(error) if error.is_final() || !goes_on => return Err(error),
@@ -125,7 +127,7 @@ impl AntiEntropyParts {
         }
     }
 
-    fn report_stored(&self, stored: Delivered, pace: &DeliveryPace) {
+    fn report_stored(&self, stored: Delivered, pace: &CopyPace) {
         let (makes_way, now) = (pace.makes_way(), self.shards.clock.now());
         self.takeover.lock().transfer.stored(stored, makes_way, now);
         self.rebuild.transfer.lock().stored(stored, makes_way, now);

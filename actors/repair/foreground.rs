@@ -1,6 +1,7 @@
 //! The requests of clients, to which deliveries yield.
 
-use cartwheel::handoff::Foreground;
+use cartwheel::handoff::{CopyPace, Delivered, Foreground};
+use cartwheel::time::Moment;
 
 use crate::shard::ShardDispatcher;
 
@@ -13,4 +14,19 @@ pub fn foreground(shards: &ShardDispatcher) -> Foreground {
         sum.slow += counters.slow;
     }
     sum
+}
+
+/// Ends a step of a copy, and rests for the clients of this node and of the peer.
+pub async fn end_step(
+    shards: &ShardDispatcher,
+    pace: &mut CopyPace,
+    began: Moment,
+    outcome: Delivered,
+    mut requests: Foreground,
+) {
+    requests += foreground(shards);
+    let rest = pace.observe(outcome, requests, began, shards.clock.now());
+    if !rest.is_zero() {
+        tokio::time::sleep(rest).await;
+    }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cartwheel::coordination::{ClientRequest, Demand};
 use cartwheel::failpoints::{self, PlantedBug};
-use cartwheel::handoff::Delivered;
+use cartwheel::handoff::{Delivered, Foreground};
 use cartwheel::merkle::{
     Contents, ContentsRead, Detail, Doubtful, Exchange, PullRounds, Pulling, RecordsReply, TreeNode,
 };
@@ -20,6 +20,7 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use super::AntiEntropyParts;
 use super::comparison::{ComparisonError, REPLY_TIMEOUT};
+use super::foreground::foreground;
 use crate::runtime::ReadRange;
 use crate::shard::Requester;
 use crate::wire::ReplyTo;
@@ -34,6 +35,8 @@ pub(super) struct Pulled {
     pub(super) merged: Delivered,
     /// Own records that were read.
     pub(super) compared: u64,
+    /// The requests of the peer's clients.
+    pub(super) requests: Foreground,
     /// Whether the peer has sent every record that it had.
     is_whole: bool,
 }
@@ -61,7 +64,11 @@ impl AntiEntropyParts {
         while let Some(range) = reply.range() {
             reply.read(self.read(range).await?);
         }
-        Ok(reply.finish(self.opening()))
+        let Foreground { answered, slow } = foreground(&self.shards);
+        Ok(RecordsPulled {
+            requests: (answered, slow),
+            ..reply.finish(self.opening())
+        })
     }
 
     /// Pulls the records of nodes of the trees that this node lacks, and merges them into its own.
@@ -74,6 +81,7 @@ impl AntiEntropyParts {
         let mut pulled = Pulled {
             merged: Delivered::default(),
             compared: 0,
+            requests: Foreground::default(),
             is_whole: true,
         };
         let mut rounds = PullRounds::new(nodes);
@@ -116,6 +124,7 @@ impl AntiEntropyParts {
         while let Some(pull) = pulling.next() {
             let call = self.peers.call_within(peer, pull, REPLY_TIMEOUT);
             let reply: RecordsPulled = call.await?;
+            (pulled.requests.answered, pulled.requests.slow) = reply.requests;
             pulling.take(&reply, self.partition_bits())?;
             pulled.merged += self.merge(reply.records, exchange).await;
         }

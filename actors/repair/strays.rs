@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel::coordination::Known;
-use cartwheel::handoff::{Delivered, DeliveryPace};
+use cartwheel::handoff::{CopyPace, Delivered, DeliveryPace, Foreground};
 use cartwheel::layout::{Phase, View};
 use cartwheel::limits::RANGE_BYTES_MAX;
 use cartwheel::merkle::{SliceClocks, common_clock};
@@ -23,7 +23,7 @@ use futures::future::join_all;
 use tokio::sync::Semaphore;
 
 use super::HintStoreParts;
-use super::foreground::foreground;
+use super::foreground::{end_step, foreground};
 use crate::runtime::ReadRange;
 
 /// The time between two passes.
@@ -44,7 +44,7 @@ impl HintStoreParts {
             if !is_due(view, done, self.may_stand_in()) {
                 continue;
             }
-            match self.hand_on_all(&mut pace).await {
+            match self.hand_on_all(&mut CopyPace::default()).await {
                 Ok(Delivered { tried, delivered }) => {
                     if tried > 0 {
                         tracing::info!(tried, delivered, "handed records on to their owners");
@@ -97,7 +97,7 @@ impl HintStoreParts {
         }
     }
 
-    async fn hand_on_all(&self, pace: &mut DeliveryPace) -> Result<Delivered, RequestError> {
+    async fn hand_on_all(&self, pace: &mut CopyPace) -> Result<Delivered, RequestError> {
         let (ring, mut all) = (self.shards.ring.current(), Delivered::default());
         let mut strays = Vec::new();
         for slice in ring.slices() {
@@ -152,18 +152,18 @@ impl HintStoreParts {
         &self,
         slice: SliceId,
         known: Option<Known>,
-        pace: &mut DeliveryPace,
+        pace: &mut CopyPace,
     ) -> Result<Delivered, RequestError> {
         let (mut next, mut all) = (Bytes::new(), Delivered::default());
         loop {
-            let at_once = usize::from(pace.at_once());
+            let (at_once, began) = (usize::from(pace.at_once()), self.shards.clock.now());
             let keys = self.keys_from(slice, next, at_once).await?;
             let Some(last) = keys.last() else {
                 return Ok(all);
             };
             next = successor(last);
             let handed_on = self.hand_on_keys(keys, known.as_ref(), at_once).await;
-            pace.observe(handed_on, foreground(&self.shards));
+            end_step(&self.shards, pace, began, handed_on, Foreground::default()).await;
             all += handed_on;
         }
     }

@@ -8,6 +8,7 @@
 //!
 //! The replicas write the hints, and `coordination/handoff.rs` delivers one record.
 
+mod copy_pace;
 mod counts;
 mod ledger;
 mod pace;
@@ -15,6 +16,7 @@ mod rate;
 mod room;
 mod survey;
 
+pub use copy_pace::CopyPace;
 pub use counts::{HintCounts, OwnerHints};
 pub use ledger::HintLedger;
 pub use pace::{Delivered, DeliveryPace, Foreground};

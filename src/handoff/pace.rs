@@ -20,7 +20,7 @@ const DELIVERIES_PER_FAILURE: u64 = 4;
 const STEP: u16 = HANDOFFS_MAX / 16;
 
 /// Requests of clients since the node's start.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(derive_more::AddAssign, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Foreground {
     /// Those with a reply.
     pub answered: u64,

@@ -181,6 +181,7 @@ impl RecordsReply {
             summed: self.summed,
             holds_back: self.holds_back,
             is_whole: self.is_whole,
+            requests: (0, 0),
             opening,
         }
     }

@@ -121,6 +121,9 @@ pub struct RecordsPulled {
     pub holds_back: bool,
     /// False if a record could not be read.
     pub is_whole: bool,
+    /// The requests of clients that the node has answered since its start, and the slow ones among them: a node that
+    /// joins has no clients yet, and yields to those of the node that it copies from.
+    pub requests: (u64, u64),
     /// Changes when the node may have lost a record.
     pub opening: u64,
 }

@@ -99,6 +99,7 @@ fn pull(clock: SliceClock) -> RecordsPull {
 
 fn pulled() -> RecordsPulled {
     RecordsPulled {
+        requests: (70_000, 12),
         records: vec![(
             Bytes::from_static(b"a key"),
             Bytes::from_static(b"a record"),

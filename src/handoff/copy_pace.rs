@@ -1,0 +1,169 @@
+//! The steps of a long copy, so that clients hardly wait behind them (decision 60).
+//!
+//! A step takes a fixed time, for a round trip and a sync like a client's write, and a time for its records. Beside
+//! clients the second is kept below the first. Small probes measure the fixed time, as BBR measures that of an empty
+//! path (Cardwell et al., "BBR: Congestion-Based Congestion Control", 2016), so no setting depends on network or disk.
+
+use std::time::Duration;
+
+use super::{Delivered, DeliveryPace, Foreground};
+use crate::time::Moment;
+
+/// One step in so many is a probe.
+const STEPS_PER_PROBE: u64 = 16;
+
+/// The size of a probe, and of the smallest step.
+const PROBE: f64 = 1.0;
+
+/// Slow requests alone make no step smaller than this: they may be slow for their distance, and a copy has to end.
+const BOUND_MIN: u16 = 16;
+
+/// The factor by which the size changes with each step.
+const GAIN: f64 = 1.1;
+
+/// A fixed time of zero, from a coarse clock, can still rise.
+const RISE_MIN: Duration = Duration::from_micros(100);
+
+/// The longest rest. A longer step has mostly waited for network or disk, which has cost clients nothing.
+const REST_MAX: Duration = Duration::from_millis(2);
+
+/// There are clients if so many requests come in this time. A health check alone slows nothing down.
+const WINDOW_REQUESTS: u64 = 10;
+const WINDOW: Duration = Duration::from_millis(250);
+
+/// Controls the size of the steps of one copy, and the rests between them.
+#[derive(Debug)]
+pub struct CopyPace {
+    /// The upper bound, by slow requests and failed deliveries.
+    bound: DeliveryPace,
+    size: f64,
+    steps: u64,
+    /// The smoothed time of a probe.
+    fixed: Option<Duration>,
+    /// The start of the window, and the requests until then.
+    window: Option<(Moment, u64)>,
+    has_clients: bool,
+}
+
+impl Default for CopyPace {
+    fn default() -> Self {
+        let bound = DeliveryPace::default();
+        Self {
+            size: bound.at_once().into(),
+            bound,
+            steps: 1,
+            fixed: None,
+            window: None,
+            has_clients: true,
+        }
+    }
+}
+
+impl CopyPace {
+    /// The records or leaves of the next step, at least one.
+    pub fn at_once(&self) -> u16 {
+        let size = if self.is_probe() { PROBE } else { self.size };
+        match self.has_clients {
+            true => self.size_max().min(size as u16),
+            false => self.size_max(),
+        }
+    }
+
+    /// Whether slow requests of clients hold it up.
+    pub fn makes_way(&self) -> bool {
+        self.bound.makes_way()
+    }
+
+    /// Takes a step, and the requests of clients until its end. Returns the rest before the next one.
+    #[must_use]
+    pub fn observe(
+        &mut self,
+        outcome: Delivered,
+        requests: Foreground,
+        began: Moment,
+        now: Moment,
+    ) -> Duration {
+        let took = now.since(began);
+        self.bound.observe(outcome, requests);
+        if self.has_clients {
+            self.resize(took);
+        }
+        self.count(requests.answered, now);
+        match self.has_clients {
+            true => took.min(REST_MAX),
+            false => Duration::ZERO,
+        }
+    }
+
+    fn size_max(&self) -> u16 {
+        self.bound.at_once().max(BOUND_MIN)
+    }
+
+    fn is_probe(&self) -> bool {
+        self.steps.is_multiple_of(STEPS_PER_PROBE)
+    }
+
+    fn resize(&mut self, took: Duration) {
+        match (self.is_probe(), self.fixed) {
+            (true, None) => self.fixed = Some(took),
+            // One stall of the disk must not allow long steps.
+            (true, Some(fixed)) => {
+                self.fixed = Some((fixed * 7 + took.min(fixed * 2 + RISE_MIN)) / 8)
+            }
+            (false, Some(fixed)) if took > fixed * 2 => self.size /= GAIN,
+            (false, Some(_)) => self.size *= GAIN,
+            (false, None) => {}
+        }
+        self.size = self.size.min(self.size_max().into()).max(PROBE);
+        self.steps += 1;
+    }
+
+    fn count(&mut self, answered: u64, now: Moment) {
+        let (since, before) = *self.window.get_or_insert((now, answered));
+        if now.since(since) >= WINDOW {
+            self.has_clients = answered.saturating_sub(before) >= WINDOW_REQUESTS;
+            self.window = Some((now, answered));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::limits::HANDOFFS_MAX;
+
+    /// The size and the rest after many steps with this fixed time and 20 µs a record, beside so many requests a second.
+    fn settled(fixed_us: u64, rate: u64) -> (u16, Duration) {
+        let (mut pace, mut now, mut rest) =
+            (CopyPace::default(), Moment::default(), Duration::ZERO);
+        for _ in 0..1000 {
+            let began = now.after(rest);
+            now = began.after(Duration::from_micros(
+                fixed_us + 20 * u64::from(pace.at_once()),
+            ));
+            let requests = Foreground {
+                answered: now.as_micros() * rate / 1_000_000,
+                slow: 0,
+            };
+            rest = pace.observe(Delivered::default(), requests, began, now);
+        }
+        (pace.at_once(), rest)
+    }
+
+    #[test]
+    fn beside_clients_the_records_of_a_step_take_as_long_as_a_write() {
+        let (size, rest) = settled(500, 1000);
+        assert!((23..=31).contains(&size), "{size}");
+        assert!(rest > Duration::ZERO);
+    }
+
+    #[test]
+    fn a_distant_peer_gets_full_steps() {
+        assert_eq!(settled(50_000, 1000), (HANDOFFS_MAX, REST_MAX));
+    }
+
+    #[test]
+    fn a_health_check_slows_nothing_down() {
+        assert_eq!(settled(500, 2), (HANDOFFS_MAX, Duration::ZERO));
+    }
+}
