@@ -3,33 +3,30 @@
 //! After Gonçalves, Almeida, Baquero, Fonte: "DottedDB: Anti-Entropy without Merkle Trees, Deletes without
 //! Tombstones" (SRDS 2017), section IV.
 
-use std::collections::BTreeMap;
-
 use serde::{Deserialize, Serialize};
 
-use crate::version::{Dot, Origin, Record};
+use crate::version::{Dot, Origin, Record, VersionVector};
 
 /// For each origin the counter up to which an owner has processed every dot in the slice: it has stored the
 /// write, or found it replaced.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SliceClock(BTreeMap<Origin, u64>);
+pub struct SliceClock(VersionVector);
 
 impl SliceClock {
     /// Whether the dot was processed.
     pub fn covers(&self, dot: Dot) -> bool {
-        let up_to = self.0.get(&dot.origin);
-        up_to.is_some_and(|up_to| dot.counter <= *up_to)
+        let up_to = self.0.get(dot.origin);
+        up_to.is_some_and(|up_to| dot.counter <= up_to)
     }
 
     /// The counter up to which the dots of an origin were processed; zero if none was.
     pub fn up_to(&self, origin: Origin) -> u64 {
-        self.0.get(&origin).copied().unwrap_or(0)
+        self.0.get(origin).unwrap_or(0)
     }
 
     /// Adds every dot of the origin up to the counter.
-    pub fn cover(&mut self, Dot { origin, counter }: Dot) {
-        let up_to = self.0.entry(origin).or_default();
-        *up_to = counter.max(*up_to);
+    pub fn cover(&mut self, dot: Dot) {
+        self.0.raise(dot);
     }
 
     /// Adds everything that another clock covers.
@@ -40,15 +37,15 @@ impl SliceClock {
     /// What both clocks cover.
     pub fn common(&self, other: &Self) -> Self {
         let dots = self.dots().filter_map(|own| {
-            let up_to = other.0.get(&own.origin)?;
-            Some((own.origin, own.counter.min(*up_to)))
+            let up_to = other.0.get(own.origin)?;
+            Some((own.origin, own.counter.min(up_to)))
         });
         Self(dots.collect())
     }
 
     /// Whether this clock covers everything that another one does.
     pub fn includes(&self, other: &Self) -> bool {
-        other.dots().all(|dot| self.covers(dot))
+        self == other || other.dots().all(|dot| self.covers(dot))
     }
 
     /// Whether a node with this clock needs no record like this one: it has processed each write that the record has
@@ -61,7 +58,6 @@ impl SliceClock {
 
     /// The greatest dot of each origin.
     pub fn dots(&self) -> impl Iterator<Item = Dot> {
-        let entries = self.0.iter();
-        entries.map(|(&origin, &counter)| Dot { origin, counter })
+        self.0.dots()
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Dot, Origin};
+use super::{Dot, Origin, VersionVector};
 
 /// The dots that a record or a client has seen.
 ///
@@ -10,7 +10,7 @@ use super::{Dot, Origin};
 /// folded into it. Joining is commutative, associative and idempotent.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct History {
-    covered: BTreeMap<Origin, u64>,
+    covered: VersionVector,
     dots: BTreeSet<Dot>,
 }
 
@@ -27,7 +27,7 @@ impl History {
 
     /// The counter up to which every dot of the origin is in the set; zero if none is.
     pub fn up_to(&self, origin: Origin) -> u64 {
-        self.covered.get(&origin).copied().unwrap_or(0)
+        self.covered.get(origin).unwrap_or(0)
     }
 
     /// Whether any dot of the origin is in the set.
@@ -46,14 +46,14 @@ impl History {
     /// Adds every dot of the origin up to the counter.
     pub fn cover(&mut self, origin: Origin, counter: u64) {
         if counter > self.up_to(origin) {
-            self.covered.insert(origin, counter);
+            self.covered.raise(Dot { origin, counter });
             self.fold(origin);
         }
     }
 
     /// Adds every dot of another set.
     pub fn join(&mut self, other: &Self) {
-        for (&origin, &counter) in &other.covered {
+        for (origin, counter) in other.covered() {
             self.cover(origin, counter);
         }
         for &dot in &other.dots {
@@ -64,13 +64,13 @@ impl History {
     /// Removes these counters, unless they have grown.
     pub fn forget(&mut self, counters: &BTreeMap<Origin, u64>) {
         self.covered
-            .retain(|origin, counter| counters.get(origin) != Some(counter));
+            .retain(|dot| counters.get(&dot.origin) != Some(&dot.counter));
     }
 
     /// Whether every dot of another set is in this one.
     pub fn includes(&self, other: &Self) -> bool {
-        let mut covered = other.covered.iter();
-        covered.all(|(&origin, &counter)| counter <= self.up_to(origin))
+        let mut covered = other.covered();
+        covered.all(|(origin, counter)| counter <= self.up_to(origin))
             && other.dots.iter().all(|&dot| self.contains(dot))
     }
 
@@ -89,19 +89,17 @@ impl History {
 
     /// The number of counters and single dots.
     pub fn len(&self) -> usize {
-        self.covered.len() + self.dots.len()
+        self.covered().len() + self.dots.len()
     }
 
     /// Whether the set is empty.
     pub fn is_empty(&self) -> bool {
-        self.covered.is_empty() && self.dots.is_empty()
+        self.len() == 0
     }
 
     /// The counters, by origin.
     pub fn covered(&self) -> impl ExactSizeIterator<Item = (Origin, u64)> {
-        self.covered
-            .iter()
-            .map(|(&origin, &counter)| (origin, counter))
+        self.covered.dots().map(|dot| (dot.origin, dot.counter))
     }
 
     /// The single dots beyond the counters, in order.
@@ -128,7 +126,10 @@ impl History {
             self.dots.remove(&dot);
         }
         if up_to > 0 {
-            self.covered.insert(origin, up_to);
+            self.covered.raise(Dot {
+                origin,
+                counter: up_to,
+            });
         }
     }
 }

@@ -33,6 +33,7 @@ mod secret_digest;
 mod stamp;
 mod successor;
 mod unseen;
+mod version_vector;
 
 pub use attributes::Attributes;
 pub use context::{Context, ContextError, ContextSecret};
@@ -46,3 +47,4 @@ pub use record_error::RecordError;
 pub use request::RequestId;
 pub use secret_digest::SecretDigest;
 pub use stamp::Stamp;
+pub(crate) use version_vector::VersionVector;
