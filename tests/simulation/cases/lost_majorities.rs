@@ -47,7 +47,10 @@ pub fn that_leave_one_owner(seed: u64) -> Simulation {
             if phase >= Phase::ReadingNew {
                 cluster.fail(format!("requests had to wait until the phase {phase}"));
             }
-            shop(&cluster, "bread").await
+            shop(&cluster, "bread").await?;
+            // The last look compares the member lists, which change until all nodes have reported the end.
+            cluster.sleep(secs(30)).await;
+            Ok(())
         })
         .at(secs(15), Fault::Crash(vec![2, 3]))
         .at_most(secs(300))
