@@ -305,19 +305,13 @@ impl Read {
         if !self.seen.is_empty() && !self.merge.covers(&self.seen) {
             return self.prove(step);
         }
-        match verdict {
-            Verdict::Agreed => self.reply(step),
-            Verdict::Differ
-                if !failpoints::repairs_reads()
-                    || failpoints::is_planted(PlantedBug::AnswerBeforeTheRepair) =>
-            {
-                self.reply(step);
-            }
-            Verdict::Differ => {
-                self.repair = Some(ReadRepair::start(&mut self.merge, step));
-                self.settle_repair(step);
-            }
+        let repairs = failpoints::repairs_reads()
+            && !failpoints::is_planted(PlantedBug::AnswerBeforeTheRepair);
+        if !(repairs && ReadRepair::is_needed(verdict, &self.merge, step)) {
+            return self.reply(step);
         }
+        self.repair = Some(ReadRepair::start(verdict, &mut self.merge, step));
+        self.settle_repair(step);
     }
 
     /// Asks the local replica whether it has processed what the replies lack, and then other owners.

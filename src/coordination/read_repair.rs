@@ -3,10 +3,10 @@
 //! The merged record goes to enough owners to make W *before* the client gets it: else the next read
 //! could miss what this one has shown (REPLICATION.md, section 4).
 
-use super::read_merge::ReadMerge;
+use super::read_merge::{ReadMerge, Verdict};
 use super::step::Step;
 use crate::message::client::ExplainStep;
-use crate::quorum::{Places, Progress, Tally, Tracker};
+use crate::quorum::{Places, Progress, Tally, Tracker, majority};
 
 #[derive(Debug)]
 pub(super) struct ReadRepair {
@@ -17,9 +17,24 @@ pub(super) struct ReadRepair {
 }
 
 impl ReadRepair {
+    /// Whether too few owners may have the merge. While a slice moves, equal replies are not enough: the next read may ask
+    /// the owners of the other epoch, and a put that has failed may be on none of those.
+    pub(super) fn is_needed<C>(verdict: Verdict, merge: &ReadMerge, step: &Step<'_, C>) -> bool {
+        let moves = step.common.seats.are_joint() && step.common.is_monotonic();
+        verdict == Verdict::Differ || moves && !merge.record().history().is_empty()
+    }
+
     /// Sends the merged record to the owners that lack it, and to others where those are too few.
-    pub(super) fn start<C>(merge: &mut ReadMerge, step: &mut Step<'_, C>) -> Self {
+    pub(super) fn start<C>(
+        verdict: Verdict,
+        merge: &mut ReadMerge,
+        step: &mut Step<'_, C>,
+    ) -> Self {
         let (seats, quorum) = (&step.common.seats, step.common.quorum);
+        let quorum = match verdict {
+            Verdict::Agreed => quorum.writing_to_at_most(majority(step.common.target.bucket.n)),
+            Verdict::Differ => quorum,
+        };
         let mut repair = Self {
             tracker: seats.track_repair(&quorum),
             tried: Places::default(),
@@ -113,7 +128,11 @@ impl ReadRepair {
         let untried = step.common.seats.in_use().without(self.tried);
         let untried = untried.without(step.common.puts);
         for place in untried.without(step.common.corrupt).iter() {
-            let lacking = self.tracker.lacking(step.common.puts);
+            // While a slice moves most strict reads write back, and must not depend on one owner that may hang.
+            let lacking = match step.common.seats.are_joint() {
+                true => self.tracker.lacking(Places::default()),
+                false => self.tracker.lacking(step.common.puts),
+            };
             if lacking.is_empty() {
                 return;
             }

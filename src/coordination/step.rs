@@ -160,12 +160,18 @@ impl<C> Common<C> {
                 ReplicaReply::Stored(Err(late))
             }
             ReplicaReply::Got(RecordReply::Record(_) | RecordReply::Same | RecordReply::Absent)
-                if !self.view.counts_for_reads(view) =>
+                if !self.view.counts_for_reads(view)
+                    || !self.view.counts_for_writes(view) && self.is_monotonic() =>
             {
                 ReplicaReply::Got(RecordReply::Failed(late))
             }
             reply => reply,
         }
+    }
+
+    /// Whether later reads have to find what this one shows. Its replies then count like acknowledgements of a write.
+    pub(super) fn is_monotonic(&self) -> bool {
+        self.quorum.reads_meet(self.target.bucket.n)
     }
 
     /// The error of an operation that is past its deadline.

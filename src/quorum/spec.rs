@@ -38,6 +38,20 @@ impl Quorum {
         }
     }
 
+    /// The same numbers, with no more acknowledgements than these.
+    #[must_use]
+    pub fn writing_to_at_most(self, owners: u8) -> Self {
+        let w = match self.w {
+            QuorumKind::Count(w) => QuorumKind::Count(w.min(owners)),
+            by_zone => by_zone,
+        };
+        Self {
+            w,
+            pw: self.pw.min(owners),
+            ..self
+        }
+    }
+
     /// Whether it counts by zone.
     pub fn is_by_zone(&self) -> bool {
         self.r.is_by_zone() || self.w.is_by_zone()
@@ -46,6 +60,11 @@ impl Quorum {
     /// Whether fallbacks may count for a read. By zone they never do: one would count for a zone that has nothing.
     pub fn reads_from_fallbacks(&self) -> bool {
         !self.r.is_by_zone() && self.pr < self.read_quorum()
+    }
+
+    /// Whether any two reads of so many owners ask a common one: then neither shows less than an earlier one.
+    pub fn reads_meet(&self, owners: u8) -> bool {
+        self.r == QuorumKind::Each || self.pr >= majority(owners)
     }
 
     /// Whether fallbacks may count for a write.

@@ -33,6 +33,7 @@ mod lone_replica;
 mod memory;
 mod merging;
 mod messages;
+mod moving_reads;
 mod not_caught_up;
 mod observed_records;
 mod owners_down;
