@@ -3,13 +3,12 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cartwheel::coordination::{ClientRequest, Demand};
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::handoff::{Delivered, Foreground};
 use cartwheel::merkle::{
     Contents, ContentsRead, Detail, Doubtful, Exchange, PullRounds, Pulling, RecordsReply, TreeNode,
 };
-use cartwheel::message::client::{Get, QuorumOptions, RequestError};
+use cartwheel::message::client::RequestError;
 use cartwheel::message::tree::{RecordsPull, RecordsPulled};
 use cartwheel::node::{NodeId, OperationId};
 use cartwheel::replica::{Action, Command, Exchanged, ReplicaError};
@@ -201,33 +200,21 @@ impl AntiEntropyParts {
         while let Some((number, outcome)) = outcomes.recv().await {
             succeeded += u32::from(outcome.is_ok());
             if outcome == Err(ReplicaError::Corrupt) {
-                self.read_key(&targets[number]).await;
+                self.repair_key(&targets[number]).await;
             }
         }
         succeeded
     }
 
-    /// Reads a key like a client: that repairs the corrupt record of an owner.
-    async fn read_key(&self, target: &Target) {
+    /// Repairs a corrupt record from the other owners.
+    async fn repair_key(&self, target: &Target) {
         let credit = Arc::new(Semaphore::new(1)).try_acquire_owned();
         let (sender, read) = oneshot::channel();
         let Ok(credit) = credit else {
             return;
         };
-        let mut requests = self.shards.requests();
-        requests.push(ClientRequest {
-            client: ReplyTo::local(self.node, sender, credit),
-            demand: Demand::Get(Get {
-                bucket: target.bucket.name.clone(),
-                key: target.key.clone(),
-                context: Bytes::new(),
-                options: QuorumOptions::default(),
-            }),
-            deadline: self.shards.deadline(0),
-            repeated: false,
-            forwarded_by: None,
-        });
-        requests.send();
+        self.shards
+            .repair_local(ReplyTo::local(self.node, sender, credit), target.clone());
         // The next comparison tells whether it has helped.
         let _ = read.await;
     }

@@ -15,7 +15,7 @@ use cartwheel::message::client::{ClientReply, RequestError};
 use cartwheel::message::replica::{Forwarded, ReplicaStored};
 use cartwheel::node::{NodeId, OperationId, ShardId};
 use cartwheel::replica::{Command, ReplicaError, ReplicaReply};
-use cartwheel::ring::Ring;
+use cartwheel::ring::{Ring, Target};
 use cartwheel::store::StoredKey;
 use cartwheel::time::Moment;
 use cartwheel::version::ContextSecret;
@@ -299,6 +299,23 @@ impl Handler<HandOff> for CoordinatorActor {
         self.parts.ring.update(self.machine.ring_mut());
         self.machine
             .hand_off(reply_to, *missed, now, deadline, &mut self.effects);
+        self.carry_out(context);
+    }
+}
+
+/// Repairs a corrupt record of this node.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub struct RepairLocal(pub ReplyTo, pub Box<Target>);
+
+impl Handler<RepairLocal> for CoordinatorActor {
+    type Result = ();
+
+    fn handle(&mut self, RepairLocal(reply_to, target): RepairLocal, context: &mut Self::Context) {
+        let now = self.parts.clock.now();
+        self.parts.ring.update(self.machine.ring_mut());
+        self.machine
+            .repair_local(reply_to, *target, now, &mut self.effects);
         self.carry_out(context);
     }
 }

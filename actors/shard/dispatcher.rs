@@ -10,10 +10,10 @@ use cartwheel::coordination::{ClientRequest, Missed, time_to_answer};
 use cartwheel::limits::REQUEST_TIMEOUT_MAX;
 use cartwheel::node::{NodeId, ShardId};
 use cartwheel::replica::Command;
-use cartwheel::ring::Ring;
+use cartwheel::ring::{Ring, Target};
 use cartwheel::time::Moment;
 
-use super::coordinator::{CoordinatorActor, HandOff, Requests};
+use super::coordinator::{CoordinatorActor, HandOff, RepairLocal, Requests};
 use super::figures::ShardFigures;
 use super::replica::{Commands, ReplicaActor, Requester};
 use super::unknown_buckets::UnknownBuckets;
@@ -70,6 +70,15 @@ impl ShardDispatcher {
             deadline,
         };
         post(&self.coordinators[shard], handoff);
+    }
+
+    /// Repairs a corrupt record of this node. The credits of the sender bound it.
+    pub fn repair_local(&self, reply_to: ReplyTo, target: Target) {
+        let shard = target.shard(self.shards()).index();
+        post(
+            &self.coordinators[shard],
+            RepairLocal(reply_to, Box::new(target)),
+        );
     }
 
     /// An empty burst of requests.

@@ -4,8 +4,11 @@
 //! the repair has to hold all that was ever acknowledged with this owner's help: each such value is on
 //! W − 1 other owners, and the merge of any N − W + 1 others has it.
 
+use bytes::Bytes;
+
 use super::read_merge::ReadMerge;
 use super::step::Step;
+use crate::message::client::ClientReply;
 use crate::replica::{RecordReply, ReplicaReply};
 
 /// Reads all other owners again: a reply from before the record was found corrupt may lack what this
@@ -23,7 +26,9 @@ impl CorruptRepair {
             // An owner that can't be asked has not replied; the count at the end tells.
             let _asked = step.send_get(place, None);
         }
-        Self::default()
+        let mut repair = Self::default();
+        repair.send_once_complete(step);
+        repair
     }
 
     pub(super) fn on_reply<C>(
@@ -50,17 +55,33 @@ impl CorruptRepair {
         }
     }
 
+    /// Lets a task of this node go on that has asked for the repair. Other repairs have no client any more.
+    pub(super) fn release<C>(step: &mut Step<'_, C>) {
+        step.reply(Ok(ClientReply::Encoded(Bytes::new())));
+    }
+
     /// Waits for every owner that can reply: one that coordinates a write knows of it before any other.
     fn send_once_complete<C>(&mut self, step: &mut Step<'_, C>) {
         if !step.common.gets.is_empty() {
             return;
         }
+        Self::release(step);
         self.merge.update(step.common.target.bucket.conflict);
         let target = &step.common.target;
         let owners = target.placement.readers_and_lost();
         let w = target.bucket.w.least(owners);
-        let others = target.readers().len().saturating_sub(1);
-        if self.merge.sound() < enough(owners.into(), w, others) {
+        let readers = target.readers().len();
+        let needed = match step
+            .common
+            .corrupt
+            .and(step.common.seats.readers())
+            .is_empty()
+        {
+            false => enough(owners.into(), w, readers.saturating_sub(1)),
+            // An owner of the other epoch may have acknowledged a write that only its coordinator has so far.
+            true => readers,
+        };
+        if self.merge.sound() < needed {
             return;
         }
         let record = self.merge.encoded();

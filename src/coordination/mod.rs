@@ -28,6 +28,7 @@ mod forward;
 mod handoff;
 mod hinting;
 mod latency;
+mod local_repair;
 mod machine;
 mod operation;
 mod options;

@@ -120,6 +120,7 @@ impl State {
             Self::Forward(forward) if late => forward.time_out(step),
             Self::Forward(forward) => forward.hedge(step),
             Self::Handoff(_) if late => Handoff::time_out(step),
+            Self::CorruptRepair(_) if late => CorruptRepair::release(step),
             Self::CorruptRepair(_) | Self::Hinting(_) | Self::Handoff(_) => {}
         }
     }

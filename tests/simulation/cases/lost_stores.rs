@@ -18,6 +18,34 @@ pub fn that_are_older(seed: u64) -> Simulation {
         .at(secs(4), Fault::RollBack(3))
 }
 
+/// The old copy of node 3 has a corrupt record of a key that was written since. Nobody writes it again.
+pub fn that_are_older_and_corrupt(seed: u64) -> Simulation {
+    Simulation::from_seed(seed)
+        .named("an older store with a corrupt record")
+        .configure(|config| config.repair.compare_round_ms = 100)
+        .client("alice", |cluster| async move {
+            let carts = cluster.client_of([1], 4).await.bucket();
+            for (second, item) in [(1, "milk"), (3, "eggs")] {
+                cluster.until(secs(second)).await;
+                carts.put("cart", item).await?;
+            }
+            cluster.until(secs(15)).await;
+            carts.get("cart").r(3).await?;
+            Ok(())
+        })
+        .at(secs(2), Fault::CopyDisk(3))
+        .at(secs(5), Fault::RollBack(3))
+        .at(
+            secs(6),
+            Fault::Corrupt {
+                node: 3,
+                key: "cart".into(),
+                at: 300,
+            },
+        )
+        .at(secs(7), Fault::Restart(vec![3]))
+}
+
 /// Node 1 is down when node 3 is back, so neither 2 nor 3 knows of the write.
 fn missed_by_node_2(seed: u64) -> Simulation {
     Simulation::from_seed(seed)

@@ -269,3 +269,12 @@ fn a_read_with_the_context_of_a_delete_never_shows_what_was_deleted() {
 fn a_delete_with_an_old_context_leaves_what_is_newer_where_the_last_writer_wins() {
     cases::deletes::with_an_old_context(1).run().assert_clean();
 }
+
+#[test]
+fn a_corrupt_record_holds_up_no_rebuild() {
+    for seed in 1..=3 {
+        cases::lost_stores::that_are_older_and_corrupt(seed)
+            .run()
+            .assert_clean();
+    }
+}

@@ -1,0 +1,64 @@
+//! The repair of a local record that anti-entropy or the scrub has found corrupt.
+//!
+//! A read would not do: an owner that still copies or rebuilds its slice gives reads no record, and can't finish while it
+//! has a corrupt one.
+
+use std::time::Duration;
+
+use super::corrupt_repair::CorruptRepair;
+use super::effect::Effect;
+use super::machine::Coordinator;
+use super::operation::State;
+use super::step::Common;
+use crate::failpoints::{self, PlantedBug};
+use crate::limits::OPERATIONS_MAX;
+use crate::message::Message;
+use crate::message::client::{Get, RequestError};
+use crate::quorum::{Quorum, QuorumKind};
+use crate::ring::Target;
+use crate::time::Moment;
+
+/// The longest time until the reply. The repair goes on without it.
+const WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// The repair counts replies by its own rule.
+const NO_QUORUM: Quorum = Quorum {
+    r: QuorumKind::Count(1),
+    w: QuorumKind::Count(1),
+    dw: 0,
+    pr: 0,
+    pw: 0,
+};
+
+impl<C> Coordinator<C> {
+    /// Replaces the local record of a key by those of the other owners. Replies once these are read, or have failed.
+    pub fn repair_local(
+        &mut self,
+        client: C,
+        mut target: Target,
+        now: Moment,
+        effects: &mut Vec<Effect<C>>,
+    ) {
+        target.placement = self.ring.placement(target.stored.slice());
+        let local = target.owners().iter().position(|owner| *owner == self.node);
+        let can_start = self.operations.len() < OPERATIONS_MAX
+            && !failpoints::is_planted(PlantedBug::LeaveTheCorrupt);
+        let Some(local) = local.filter(|_| can_start) else {
+            // The next comparison or pass finds the record again, if this node still owns it.
+            return effects.push(Effect::Reply(client, Err(RequestError::overloaded())));
+        };
+        let view = self.ring.layout().view();
+        let mut common = Common::new(
+            client,
+            Get::KIND,
+            target,
+            view,
+            NO_QUORUM,
+            (now, now.after(WAIT_MAX)),
+        );
+        common.corrupt.insert(local);
+        self.insert(common, now, effects, |step| {
+            State::CorruptRepair(Box::new(CorruptRepair::start(step)))
+        });
+    }
+}
