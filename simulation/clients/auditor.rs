@@ -4,7 +4,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cartwheel_client::Page;
+use cartwheel::message::client::StatusDescription;
+use cartwheel_client::{Error, Page};
 use futures::future::join_all;
 use futures::stream::TryStreamExt;
 
@@ -158,6 +159,20 @@ impl Auditor {
         }
     }
 
+    /// Looks again if records are unwritten: the scrub may just be removing a tombstone. One that is stuck stays.
+    async fn status_at_rest(&self, client: &RecordedClient) -> Result<StatusDescription, Error> {
+        let status = client.unrecorded().status().await?;
+        if status
+            .shards
+            .iter()
+            .all(|shard| shard.unwritten == 0 || shard.operations > 0)
+        {
+            return Ok(status);
+        }
+        self.cluster.sleep(5 * REPORTING).await;
+        client.unrecorded().status().await
+    }
+
     /// Nobody waits for anything any more, so nothing may be under way.
     async fn nothing_lingers(&self, client: &RecordedClient, node: u64) {
         self.cluster.sleep(REPORTING).await;
@@ -167,7 +182,7 @@ impl Auditor {
             let settled = counters.replicas.settled;
             self.count("a record that lost old counters", settled);
         }
-        match client.unrecorded().status().await {
+        match self.status_at_rest(client).await {
             Ok(status) => {
                 for shard in status.shards {
                     self.count("a hint that was delivered", shard.handed_off);
