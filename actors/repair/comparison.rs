@@ -95,8 +95,7 @@ impl AntiEntropyParts {
                         Ok(pulled) => {
                             found.add(pulled.merged);
                             found.compared += pulled.compared;
-                            end_step(&self.shards, pace, began, pulled.merged, pulled.requests)
-                                .await;
+                            end_step(&self.shards, pace, pulled.step(began)).await;
                             self.report_stored(pulled.merged, pace);
                         }
                         Err(error) if error.is_final() || !goes_on => return Err(error),

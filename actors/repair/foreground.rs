@@ -1,7 +1,6 @@
 //! The requests of clients, to which deliveries yield.
 
-use cartwheel::handoff::{CopyPace, Delivered, Foreground};
-use cartwheel::time::Moment;
+use cartwheel::handoff::{CopyPace, CopyStep, Foreground};
 
 use crate::shard::ShardDispatcher;
 
@@ -17,15 +16,9 @@ pub fn foreground(shards: &ShardDispatcher) -> Foreground {
 }
 
 /// Ends a step of a copy, and rests for the clients of this node and of the peer.
-pub async fn end_step(
-    shards: &ShardDispatcher,
-    pace: &mut CopyPace,
-    began: Moment,
-    outcome: Delivered,
-    mut requests: Foreground,
-) {
-    requests += foreground(shards);
-    let rest = pace.observe(outcome, requests, began, shards.clock.now());
+pub async fn end_step(shards: &ShardDispatcher, pace: &mut CopyPace, mut step: CopyStep) {
+    step.requests += foreground(shards);
+    let rest = pace.observe(step, shards.clock.now());
     if !rest.is_zero() {
         tokio::time::sleep(rest).await;
     }

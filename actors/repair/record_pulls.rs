@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cartwheel::failpoints::{self, PlantedBug};
-use cartwheel::handoff::{Delivered, Foreground};
+use cartwheel::handoff::{CopyStep, Delivered, Foreground};
 use cartwheel::merkle::{
     Contents, ContentsRead, Detail, Doubtful, Exchange, PullRounds, Pulling, RecordsReply, TreeNode,
 };
@@ -14,6 +14,7 @@ use cartwheel::node::{NodeId, OperationId};
 use cartwheel::replica::{Action, Command, Exchanged, ReplicaError};
 use cartwheel::ring::Target;
 use cartwheel::store::{Durability, Range, RangeRead, StoredKey};
+use cartwheel::time::Moment;
 use cartwheel::version::Record;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
@@ -35,12 +36,22 @@ pub(super) struct Pulled {
     /// Own records that were read.
     pub(super) compared: u64,
     /// The requests of the peer's clients.
-    pub(super) requests: Foreground,
+    requests: Foreground,
     /// Whether the peer has sent every record that it had.
     is_whole: bool,
 }
 
 impl Pulled {
+    /// The pull as a step of a copy.
+    pub(super) fn step(&self, began: Moment) -> CopyStep {
+        CopyStep {
+            began,
+            outcome: self.merged,
+            read: self.compared,
+            requests: self.requests,
+        }
+    }
+
     /// Whether this node has everything that the peer had.
     pub(super) fn is_complete(&self) -> bool {
         let ignores = failpoints::is_planted(PlantedBug::JoinWhatWasUnreadable);

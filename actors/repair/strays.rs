@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel::coordination::Known;
-use cartwheel::handoff::{CopyPace, Delivered, DeliveryPace, Foreground};
+use cartwheel::handoff::{CopyPace, CopyStep, Delivered, DeliveryPace};
 use cartwheel::layout::{Phase, View};
 use cartwheel::limits::RANGE_BYTES_MAX;
 use cartwheel::merkle::{SliceClocks, common_clock};
@@ -163,7 +163,12 @@ impl HintStoreParts {
             };
             next = successor(last);
             let handed_on = self.hand_on_keys(keys, known.as_ref(), at_once).await;
-            end_step(&self.shards, pace, began, handed_on, Foreground::default()).await;
+            let step = CopyStep {
+                began,
+                outcome: handed_on,
+                ..CopyStep::default()
+            };
+            end_step(&self.shards, pace, step).await;
             all += handed_on;
         }
     }

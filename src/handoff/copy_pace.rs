@@ -18,6 +18,10 @@ const PROBE: f64 = 1.0;
 /// Slow requests alone make no step smaller than this: they may be slow for their distance, and a copy has to end.
 const BOUND_MIN: u16 = 16;
 
+/// A step of so few records is never too long. Where most leaves are empty a probe syncs nothing, and any step that does
+/// would seem so.
+const RECORDS_MIN: u64 = 16;
+
 /// The factor by which the size changes with each step.
 const GAIN: f64 = 1.1;
 
@@ -30,6 +34,19 @@ const REST_MAX: Duration = Duration::from_millis(2);
 /// There are clients if so many requests come in this time. A health check alone slows nothing down.
 const WINDOW_REQUESTS: u64 = 10;
 const WINDOW: Duration = Duration::from_millis(250);
+
+/// One step of a copy.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct CopyStep {
+    /// Its start.
+    pub began: Moment,
+    /// The records that it has moved.
+    pub outcome: Delivered,
+    /// Those that it has read to compare them.
+    pub read: u64,
+    /// The requests of clients until its end.
+    pub requests: Foreground,
+}
 
 /// Controls the size of the steps of one copy, and the rests between them.
 #[derive(Debug)]
@@ -74,19 +91,13 @@ impl CopyPace {
         self.bound.makes_way()
     }
 
-    /// Takes a step, and the requests of clients until its end. Returns the rest before the next one.
+    /// Takes a step that has just ended. Returns the rest before the next one.
     #[must_use]
-    pub fn observe(
-        &mut self,
-        outcome: Delivered,
-        requests: Foreground,
-        began: Moment,
-        now: Moment,
-    ) -> Duration {
-        let took = now.since(began);
-        self.bound.observe(outcome, requests);
+    pub fn observe(&mut self, step: CopyStep, now: Moment) -> Duration {
+        let (took, requests) = (now.since(step.began), step.requests);
+        self.bound.observe(step.outcome, requests);
         if self.has_clients {
-            self.resize(took);
+            self.resize(took, step.read.max(step.outcome.tried.into()));
         }
         self.count(requests.answered, now);
         match self.has_clients {
@@ -103,14 +114,14 @@ impl CopyPace {
         self.steps.is_multiple_of(STEPS_PER_PROBE)
     }
 
-    fn resize(&mut self, took: Duration) {
+    fn resize(&mut self, took: Duration, records: u64) {
         match (self.is_probe(), self.fixed) {
             (true, None) => self.fixed = Some(took),
             // One stall of the disk must not allow long steps.
             (true, Some(fixed)) => {
                 self.fixed = Some((fixed * 7 + took.min(fixed * 2 + RISE_MIN)) / 8)
             }
-            (false, Some(fixed)) if took > fixed * 2 => self.size /= GAIN,
+            (false, Some(fixed)) if took > fixed * 2 && records > RECORDS_MIN => self.size /= GAIN,
             (false, Some(_)) => self.size *= GAIN,
             (false, None) => {}
         }
@@ -145,7 +156,15 @@ mod tests {
                 answered: now.as_micros() * rate / 1_000_000,
                 slow: 0,
             };
-            rest = pace.observe(Delivered::default(), requests, began, now);
+            rest = pace.observe(
+                CopyStep {
+                    began,
+                    requests,
+                    read: pace.at_once().into(),
+                    ..CopyStep::default()
+                },
+                now,
+            );
         }
         (pace.at_once(), rest)
     }
@@ -165,5 +184,10 @@ mod tests {
     #[test]
     fn a_health_check_slows_nothing_down() {
         assert_eq!(settled(500, 2), (HANDOFFS_MAX, Duration::ZERO));
+    }
+
+    #[test]
+    fn probes_that_cost_nothing_starve_no_copy() {
+        assert!(settled(0, 1000).0 >= 15);
     }
 }

@@ -16,7 +16,7 @@ mod rate;
 mod room;
 mod survey;
 
-pub use copy_pace::CopyPace;
+pub use copy_pace::{CopyPace, CopyStep};
 pub use counts::{HintCounts, OwnerHints};
 pub use ledger::HintLedger;
 pub use pace::{Delivered, DeliveryPace, Foreground};

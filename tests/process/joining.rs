@@ -74,6 +74,8 @@ async fn write(bucket: Bucket, stop: watch::Receiver<bool>) -> usize {
         let key = format!("key-{written}");
         bucket.put(&key, key.clone()).send().await.unwrap();
         written += 1;
+        // Else the data to move, and so the time of the test, grows with the speed of the disk.
+        sleep(Duration::from_millis(5)).await;
     }
     written
 }
