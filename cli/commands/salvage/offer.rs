@@ -83,7 +83,7 @@ impl Offers {
         Ok((found, read))
     }
 
-    /// Without a context: nobody who wrote the value has seen those that are there now.
+    /// The put has no context: the lost value is concurrent with the current ones.
     async fn put(
         &self,
         bucket: &str,
