@@ -17,7 +17,7 @@ pub struct BucketId(pub u32);
 pub struct KeyHash(pub u64);
 
 /// One of Q equal parts of the hash space.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct PartitionId(pub u16);
 

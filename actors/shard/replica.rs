@@ -129,6 +129,7 @@ impl ReplicaActor {
             return opening.waiting.extend(commands);
         }
         self.update();
+        self.machine.prefetch(&commands);
         for mut command in commands {
             step(Step::ReplicaCommands);
             if let Action::Delivered(delivery) = &mut command.action

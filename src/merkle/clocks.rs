@@ -21,6 +21,7 @@ use crate::message::{DecodeError, Kind, decode, encode};
 use crate::node::ShardId;
 use crate::ring::shard_of;
 use crate::store::{Batch, Family, SliceId};
+use crate::util::UnorderedMap;
 use crate::version::{Dot, History, Origin};
 
 /// The writes that a shard has processed in each slice that its node owns.
@@ -34,7 +35,7 @@ pub struct Clocks {
     earlier: Vec<(ShardId, u16, Dot)>,
     /// The origins with a dot in any batch so far.
     origins: BTreeSet<Origin>,
-    slices: BTreeMap<SliceId, Entry>,
+    slices: UnorderedMap<SliceId, Entry>,
     /// The last own dot in the open batch.
     minted: Option<Dot>,
     /// Entries for the open batch.

@@ -1,6 +1,6 @@
 //! The trees of a shard.
 
-use std::collections::BTreeMap;
+use std::hint::black_box;
 
 use bytes::{Bytes, BytesMut};
 
@@ -9,6 +9,7 @@ use super::tree::SliceTree;
 use super::{Fingerprint, LeafKey, Sum};
 use crate::key::PartitionId;
 use crate::store::{Batch, Family, SliceId, StoredKey};
+use crate::util::UnorderedMap;
 use crate::version::Digest;
 
 /// Bytes of a leaf with its key.
@@ -29,7 +30,7 @@ pub enum Replaced {
 #[derive(Debug, Default)]
 pub struct Forest {
     partition_bits: u8,
-    trees: BTreeMap<SliceId, SliceTree>,
+    trees: UnorderedMap<SliceId, SliceTree>,
     /// The first partition whose leaves could not be read at the start.
     unreadable: Option<PartitionId>,
     /// Leaves that have changed since the last batch.
@@ -43,6 +44,15 @@ impl Forest {
             partition_bits,
             ..Self::default()
         }
+    }
+
+    /// Brings the leaves of these keys into the processor's cache.
+    pub(crate) fn prefetch<'a>(&self, keys: impl Iterator<Item = &'a StoredKey>) {
+        let leaves = keys.filter_map(|key| {
+            let tree = self.trees.get(&key.slice())?;
+            tree.leaf(leaf_of(key.hash(), self.partition_bits))
+        });
+        black_box(leaves.fold(0, |all, leaf| all ^ leaf.records));
     }
 
     /// Replaces the record of a key; `new` is nothing if it goes.
@@ -63,9 +73,10 @@ impl Forest {
     pub fn write(&mut self, batch: &mut Batch) {
         self.changed.sort_unstable();
         self.changed.dedup();
+        batch.reserve(self.changed.len());
         // One allocation for all of them.
         let mut bytes = BytesMut::with_capacity(self.changed.len() * ENTRY_LEN);
-        for key in std::mem::take(&mut self.changed) {
+        for key in &self.changed {
             key.write(&mut bytes);
             let stored = bytes.split().freeze();
             match self.sum(TreeNode::leaf(key.slice, key.leaf)) {
@@ -77,6 +88,7 @@ impl Forest {
                 None => batch.put(Family::Trees, stored, Bytes::new()),
             }
         }
+        self.changed.clear();
     }
 
     /// Notes that the leaves from a partition on can't be read.

@@ -24,6 +24,10 @@ impl Default for SliceTree {
 }
 
 impl SliceTree {
+    pub(super) fn leaf(&self, leaf: u16) -> Option<&Sum> {
+        self.leaves.get(usize::from(leaf))
+    }
+
     /// Replaces a record of a leaf.
     pub(super) fn replace(
         &mut self,

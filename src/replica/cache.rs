@@ -1,155 +1,151 @@
-//! Cache of recently used records that are already written: it saves the read before a write.
+//! Cache of the newest records of recently used keys: it saves the read before a write.
+
+use std::collections::VecDeque;
+use std::hint::black_box;
 
 use bytes::Bytes;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use super::cache_entry::CacheEntry;
 use super::seen::Seen;
 use crate::store::StoredKey;
 use crate::util::UnorderedMap;
 use crate::version::{Digest, Record};
 
+/// A table stops its shard while it grows, so there are many small ones.
+const TABLES: usize = 256;
+
+/// Used entries that the hand passes for one insert. Where all were used, it would else go round millions of them.
+const SPARED_MAX: usize = 256;
+
 /// CLOCK cache (Corbató, "A Paging Experiment with the Multics System", 1968): the hand evicts the first
-/// record that was not used since its last pass. An insert moves the hand a step or two for each evicted
-/// entry, and never causes a pause.
+/// record that was not used since its last pass.
 ///
 /// A full cache takes a new record only when its key is asked for again soon. Else reads of data far larger than the
 /// cache would replace all of it all the time, and find nothing in it.
 #[derive(Debug)]
 pub(super) struct RecordCache {
-    slots: Vec<Slot>,
-    indexes: UnorderedMap<StoredKey, u32>,
+    /// Entries by the seeded hash of their key. Two keys with one hash replace each other.
+    tables: Vec<UnorderedMap<u64, CacheEntry>>,
+    /// The hash of each entry. The hand is at the front.
+    clock: VecDeque<u64>,
+    seed: u64,
     refused: Seen,
-    hand: usize,
     bytes: usize,
     bytes_max: usize,
-}
-
-#[derive(Debug)]
-struct Slot {
-    key: StoredKey,
-    record: Bytes,
-    /// Kept beside the record, so that a read that compares digests does not touch the record.
-    digest: Option<Digest>,
-    used: bool,
-}
-
-/// Memory of an entry beyond its bytes: its slot and index, the allocator's overhead for two pieces of
-/// memory, and unused capacity of a vector and a table.
-const ENTRY_OVERHEAD: usize = 224;
-
-impl Slot {
-    fn cost(&self) -> usize {
-        cost(&self.key, &self.record)
-    }
-}
-
-fn cost(key: &StoredKey, record: &Bytes) -> usize {
-    key.as_bytes().len() + record.len() + ENTRY_OVERHEAD
 }
 
 impl RecordCache {
     pub(super) fn new(bytes_max: usize, seed: u64) -> Self {
         Self {
-            slots: Vec::new(),
-            indexes: UnorderedMap::seeded(seed),
+            tables: (0..TABLES).map(|_| UnorderedMap::default()).collect(),
+            clock: VecDeque::new(),
+            seed,
             refused: Seen::default(),
-            hand: 0,
             bytes: 0,
             bytes_max,
         }
     }
 
+    /// Brings the entries of these keys into the processor's cache. Each stage is a short loop, in which the processor
+    /// waits for several keys at once (Chen et al., "Improving Hash Join Performance through Prefetching", 2004).
+    pub(super) fn prefetch<'a>(&self, keys: impl Iterator<Item = &'a StoredKey>) {
+        let hashes: Vec<u64> = keys.map(|key| self.hash(key)).collect();
+        let entries = hashes
+            .into_iter()
+            .map(|hash| self.tables[table_of(hash)].get(&hash));
+        let entries: Vec<_> = entries.collect();
+        black_box(
+            entries
+                .iter()
+                .flatten()
+                .fold(0, |all, entry| all ^ entry.touch()),
+        );
+    }
+
     pub(super) fn get(&mut self, key: &StoredKey) -> Option<Bytes> {
-        let slot = &mut self.slots[*self.indexes.get(key)? as usize];
-        slot.used = true;
-        Some(slot.record.clone())
+        Some(self.find(key)?.to_record())
     }
 
     /// The digest of a key's record.
     pub(super) fn digest(&mut self, key: &StoredKey) -> Option<Digest> {
-        let slot = &mut self.slots[*self.indexes.get(key)? as usize];
-        slot.used = true;
-        slot.digest
+        Record::digest_unchecked(self.find(key)?.record())
     }
 
-    pub(super) fn insert(&mut self, key: StoredKey, record: Bytes) {
+    pub(super) fn insert(&mut self, key: &StoredKey, record: &Bytes) {
+        let cost = CacheEntry::cost_of(key.as_bytes().len() + record.len());
         // A few large records would evict everything else.
-        if cost(&key, &record) > self.bytes_max / 8 {
-            return self.remove(&key);
+        if cost > self.bytes_max / 8 {
+            return self.remove(key);
         }
-        match self.indexes.get(&key).copied() {
-            Some(index) => self.replace(index as usize, record),
-            None if self.admits(&key, &record) => self.add(key, record),
-            None => {}
+        let hash = self.hash(key);
+        if let Some(entry) = self.tables[table_of(hash)].get_mut(&hash) {
+            self.bytes = self.bytes + cost - entry.cost();
+            entry.set(key, record);
+            entry.used = true;
+        } else if self.admits(hash, cost) {
+            self.add(hash, key, record);
         }
-        while self.bytes > self.bytes_max {
-            self.turn();
-        }
+        self.evict();
     }
 
-    fn admits(&mut self, key: &StoredKey, record: &Bytes) -> bool {
-        let has_room = self.bytes + cost(key, record) <= self.bytes_max;
-        has_room || self.refused.again(key.hash().0, self.slots.len())
-    }
-
+    /// Empties the entry of a key. It keeps its place until the hand gets there.
     pub(super) fn remove(&mut self, key: &StoredKey) {
-        if let Some(&index) = self.indexes.get(key) {
-            self.evict(index as usize);
+        if let Some(removed) = self.find(key).map(std::mem::take) {
+            self.bytes -= removed.cost() - CacheEntry::cost_of(0);
         }
     }
 
     pub(super) fn clear(&mut self) {
-        self.slots.clear();
-        self.indexes.clear();
-        (self.hand, self.bytes) = (0, 0);
+        *self = Self::new(self.bytes_max, self.seed);
     }
 
-    fn replace(&mut self, index: usize, record: Bytes) {
-        let slot = &mut self.slots[index];
-        self.bytes = self.bytes + record.len() - slot.record.len();
-        slot.digest = Record::digest_unchecked(&record);
-        slot.record = record;
-        slot.used = true;
+    fn hash(&self, key: &StoredKey) -> u64 {
+        xxh3_64_with_seed(key.as_bytes(), self.seed)
     }
 
-    fn add(&mut self, key: StoredKey, record: Bytes) {
-        let Ok(index) = u32::try_from(self.slots.len()) else {
-            return;
-        };
-        self.bytes += cost(&key, &record);
-        self.indexes.insert(key.clone(), index);
-        // A record that is used only once is evicted at the hand's first pass.
-        let used = false;
-        let digest = Record::digest_unchecked(&record);
-        self.slots.push(Slot {
-            key,
-            record,
-            digest,
-            used,
-        });
+    fn find(&mut self, key: &StoredKey) -> Option<&mut CacheEntry> {
+        let hash = self.hash(key);
+        let entry = self.tables[table_of(hash)].get_mut(&hash);
+        let entry = entry.filter(|entry| entry.is_of(key))?;
+        entry.used = true;
+        Some(entry)
     }
 
-    /// Moves the hand by one step.
-    fn turn(&mut self) {
-        if self.hand >= self.slots.len() {
-            self.hand = 0;
-        }
-        let slot = &mut self.slots[self.hand];
-        if !std::mem::take(&mut slot.used) {
-            self.evict(self.hand);
-        }
-        // Also skips a slot that was moved here from the end: that is the newest.
-        self.hand += 1;
+    fn admits(&mut self, hash: u64, cost: usize) -> bool {
+        self.bytes + cost <= self.bytes_max || self.refused.again(hash, self.clock.len())
     }
 
-    /// Removes a slot and moves the last one into it.
-    fn evict(&mut self, index: usize) {
-        let gone = self.slots.swap_remove(index);
-        self.bytes -= gone.cost();
-        self.indexes.remove(&gone.key);
-        if let (Some(moved), Ok(index)) = (self.slots.get(index), u32::try_from(index)) {
-            self.indexes.insert(moved.key.clone(), index);
+    /// Adds an entry as unused: one that is used only once is evicted at the hand's first pass.
+    fn add(&mut self, hash: u64, key: &StoredKey, record: &Bytes) {
+        let entry = self.tables[table_of(hash)].entry(hash).or_default();
+        entry.set(key, record);
+        self.bytes += entry.cost();
+        self.clock.push_back(hash);
+    }
+
+    fn evict(&mut self) {
+        let mut spared = 0;
+        while self.bytes > self.bytes_max
+            && let Some(hash) = self.clock.pop_front()
+        {
+            let table = &mut self.tables[table_of(hash)];
+            let was_used = table
+                .get_mut(&hash)
+                .is_some_and(|entry| std::mem::take(&mut entry.used));
+            if was_used && spared < SPARED_MAX {
+                spared += 1;
+                self.clock.push_back(hash);
+            } else {
+                self.bytes -= table.remove(&hash).map_or(0, |entry| entry.cost());
+                table.shrink();
+            }
         }
     }
+}
+
+fn table_of(hash: u64) -> usize {
+    hash as usize % TABLES
 }
 
 #[cfg(test)]
@@ -169,12 +165,12 @@ mod tests {
     #[test]
     fn used_records_stay_and_others_are_evicted() {
         let mut cache = RecordCache::new(20_000, 7);
-        cache.insert(key(0), Bytes::from_static(b"used"));
+        cache.insert(&key(0), &Bytes::from_static(b"used"));
         for at in 1..1_000 {
             assert!(cache.get(&key(0)).is_some(), "after {at} others");
             // The second time it gets in.
-            cache.insert(key(at), Bytes::from_static(b"other"));
-            cache.insert(key(at), Bytes::from_static(b"other"));
+            cache.insert(&key(at), &Bytes::from_static(b"other"));
+            cache.insert(&key(at), &Bytes::from_static(b"other"));
         }
         assert!(cache.get(&key(1)).is_none());
         assert!(cache.bytes <= 20_000);
@@ -185,16 +181,16 @@ mod tests {
         let mut cache = RecordCache::new(20_000, 7);
         let hash = |at: u64| at.wrapping_mul(0x9e37_79b9_7f4a_7c15);
         let once = Bytes::from_static(b"once");
-        (0..1_000).for_each(|at| cache.insert(key(hash(at)), once.clone()));
+        (0..1_000).for_each(|at| cache.insert(&key(hash(at)), &once));
         let kept = (0..1_000).filter(|at| cache.get(&key(hash(*at))).is_some());
         let kept: Vec<u64> = kept.collect();
         assert!(
-            kept.len() > 70 && kept.iter().all(|at| *at < 100),
+            kept.len() > 140 && kept.iter().all(|at| *at < 160),
             "{kept:?}"
         );
         for at in 2_000..3_000 {
-            cache.insert(key(hash(at)), once.clone());
-            cache.insert(key(hash(at)), once.clone());
+            cache.insert(&key(hash(at)), &once);
+            cache.insert(&key(hash(at)), &once);
         }
         assert!(kept.iter().all(|at| cache.get(&key(hash(*at))).is_none()));
         assert!(cache.get(&key(hash(2_999))).is_some());
@@ -205,20 +201,46 @@ mod tests {
         let mut cache = RecordCache::new(5_000, 7);
         for at in 0..1_000_u64 {
             let record = Bytes::from(at.to_be_bytes().to_vec());
-            cache.insert(key(at % 50), record.clone());
+            cache.insert(&key(at % 50), &record);
             cache.remove(&key(at * 7 % 50 + 1));
             assert!(cache.get(&key(at % 50)).is_none_or(|kept| kept == record));
         }
-        let costs: usize = cache.slots.iter().map(Slot::cost).sum();
+        let costs: usize = cache
+            .clock
+            .iter()
+            .map(|hash| cache.tables[table_of(*hash)].get(hash).unwrap().cost())
+            .sum();
         assert_eq!(cache.bytes, costs);
-        assert_eq!(cache.indexes.len(), cache.slots.len());
+        assert_eq!(
+            cache.tables.iter().map(UnorderedMap::len).sum::<usize>(),
+            cache.clock.len()
+        );
     }
 
     #[test]
     fn a_record_too_large_for_the_cache_is_not_kept_and_removes_the_older_one() {
         let mut cache = RecordCache::new(2_000, 7);
-        cache.insert(key(0), Bytes::from_static(b"old"));
-        cache.insert(key(0), Bytes::from(vec![0; 10_000]));
+        cache.insert(&key(0), &Bytes::from_static(b"old"));
+        cache.insert(&key(0), &Bytes::from(vec![0; 10_000]));
+        assert_eq!(cache.get(&key(0)), None);
+    }
+
+    #[test]
+    fn copied_and_shared_records_replace_each_other() {
+        let mut cache = RecordCache::new(1_000_000, 7);
+        for len in [30, 50_000, 4096, 4097, 0, 30] {
+            let record = Bytes::from(vec![len as u8; len]);
+            cache.insert(&key(0), &record);
+            assert_eq!(cache.digest(&key(0)), Record::digest_unchecked(&record));
+            assert_eq!(cache.get(&key(0)), Some(record));
+            assert_eq!(cache.bytes, CacheEntry::cost_of(15 + len));
+        }
+    }
+
+    #[test]
+    fn a_key_never_gets_the_record_of_another_with_its_hash() {
+        let mut cache = RecordCache::new(20_000, 7);
+        cache.add(cache.hash(&key(0)), &key(1), &Bytes::from_static(b"other"));
         assert_eq!(cache.get(&key(0)), None);
     }
 }

@@ -2,17 +2,23 @@
 
 use std::collections::VecDeque;
 
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
 use crate::limits::FINISHED_REQUESTS_MAX;
 use crate::store::StoredKey;
 use crate::util::UnorderedMap;
 use crate::version::{Dot, RequestId, Stamp};
 
+/// A request, and a seeded hash of its key: the key itself would be freed long after its last use, which is slow.
+type Name = (RequestId, u64);
+
 /// The last requests and their dots; the oldest is forgotten first. The key is part of the name: an id
 /// that a client uses for two keys by mistake must not hide the second write.
 #[derive(Debug)]
 pub(super) struct FinishedRequests {
-    writes: UnorderedMap<(RequestId, StoredKey), (Dot, Stamp)>,
-    order: VecDeque<(RequestId, StoredKey)>,
+    writes: UnorderedMap<Name, (Dot, Stamp)>,
+    order: VecDeque<Name>,
+    seed: u64,
 }
 
 impl FinishedRequests {
@@ -20,22 +26,27 @@ impl FinishedRequests {
         Self {
             writes: UnorderedMap::seeded(seed),
             order: VecDeque::new(),
+            seed,
         }
     }
 
     pub(super) fn remember(&mut self, request: RequestId, key: &StoredKey, write: (Dot, Stamp)) {
-        let name = (request, key.clone());
+        let name = self.name(request, key);
         if self.order.len() == FINISHED_REQUESTS_MAX
             && let Some(oldest) = self.order.pop_front()
         {
             self.writes.remove(&oldest);
         }
-        self.order.push_back(name.clone());
+        self.order.push_back(name);
         self.writes.insert(name, write);
     }
 
     pub(super) fn find(&self, request: RequestId, key: &StoredKey) -> Option<(Dot, Stamp)> {
-        self.writes.get(&(request, key.clone())).copied()
+        self.writes.get(&self.name(request, key)).copied()
+    }
+
+    fn name(&self, request: RequestId, key: &StoredKey) -> Name {
+        (request, xxh3_64_with_seed(key.as_bytes(), self.seed))
     }
 
     pub(super) fn clear(&mut self) {

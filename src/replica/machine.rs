@@ -151,6 +151,11 @@ impl<A: Clone> Replica<A> {
         self.policy.renew_origin(entropy);
     }
 
+    /// Fetches what these commands will need into the processor's cache. It changes nothing.
+    pub fn prefetch(&self, commands: &[Command<A>]) {
+        self.pipeline.prefetch(commands);
+    }
+
     /// Executes a command, now or once its record is loaded. [`Self::flush`] has to follow the last
     /// command of a burst.
     pub fn execute(

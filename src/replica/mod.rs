@@ -14,6 +14,7 @@
 //! (REPLICATION.md, section 1).
 
 mod cache;
+mod cache_entry;
 mod command;
 mod excerpt;
 mod finished;

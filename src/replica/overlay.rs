@@ -28,16 +28,26 @@ impl Overlay {
         self.records.get(key)
     }
 
-    pub(super) fn insert(&mut self, key: StoredKey, record: Option<Bytes>, ticket: Ticket) {
-        self.records.insert(key, Unwritten { record, ticket });
+    /// Returns the ticket of the record that it replaces.
+    pub(super) fn insert(
+        &mut self,
+        key: StoredKey,
+        record: Option<Bytes>,
+        ticket: Ticket,
+    ) -> Option<Ticket> {
+        let older = self.records.insert(key, Unwritten { record, ticket });
+        older.map(|older| older.ticket)
     }
 
     /// Removes the record of a committed batch, unless a newer one has replaced it.
-    pub(super) fn written(&mut self, key: &StoredKey, ticket: Ticket) -> Option<Bytes> {
-        if self.records.get(key)?.ticket != ticket {
-            return None;
+    pub(super) fn written(&mut self, key: &StoredKey, ticket: Ticket) {
+        if let Some(newer) = self
+            .records
+            .remove(key)
+            .filter(|newest| newest.ticket != ticket)
+        {
+            self.records.insert(key.clone(), newer);
         }
-        self.records.remove(key)?.record
     }
 
     pub(super) fn len(&self) -> usize {

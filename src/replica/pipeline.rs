@@ -1,7 +1,7 @@
 //! Write pipeline: it alone decides which records go into a write batch.
 //!
 //! ```text
-//!   store ─► overlay + open batch ─► submitted batches ─► committed: cache, observers, replies
+//!   store ─► overlay, cache, open batch ─► submitted batches ─► committed: observers, replies
 //! ```
 //!
 //! Anything that has to be written together with a record enters in [`Pipeline::store`].
@@ -37,7 +37,7 @@ pub(super) struct Pipeline<A> {
     shard: ShardId,
     /// The newest record of every key whose batch is not committed.
     overlay: Overlay,
-    /// Recently used records that are written.
+    /// Recently used records. Those of keys that the overlay lacks are written.
     cache: RecordCache,
     hints: HintWriter,
     /// The trees of the slices, which every change of a record updates.
@@ -170,6 +170,13 @@ impl<A: Clone> Pipeline<A> {
         Some(queued.record.clone().map_or(Found::Nothing, Found::Record))
     }
 
+    pub(super) fn prefetch(&self, commands: &[Command<A>]) {
+        self.cache
+            .prefetch(commands.iter().map(|command| &command.key));
+        let writes = commands.iter().filter(|command| !command.is_read());
+        self.trees.prefetch(writes.map(|command| &command.key));
+    }
+
     /// The state of a key, if memory has it.
     pub(super) fn find(&mut self, key: &StoredKey) -> Option<Found> {
         let queued = self.queued(key);
@@ -186,7 +193,7 @@ impl<A: Clone> Pipeline<A> {
 
     /// Caches a record that was read from the store.
     pub(super) fn remember(&mut self, key: &StoredKey, record: &Bytes) {
-        self.cache.insert(key.clone(), record.clone());
+        self.cache.insert(key, record);
     }
 
     /// Queues a record if it has changed, and its hint if this is a fallback. Replies once both are as
@@ -327,9 +334,14 @@ impl<A: Clone> Pipeline<A> {
     /// Puts the record into the open batch, or replaces an older one of its key: a key that is written
     /// again and again takes one record of a batch.
     fn queue(&mut self, key: &StoredKey, record: Bytes, ticket: Ticket, observed: bool) {
-        let older = self.overlay.get(key).map(|queued| queued.ticket);
-        let newest = Some(record.clone());
-        self.overlay.insert(key.clone(), newest, ticket);
+        let older = self
+            .overlay
+            .insert(key.clone(), Some(record.clone()), ticket);
+        // Now, since the read before the write has just fetched the entry from memory.
+        match failpoints::is_planted(PlantedBug::SkipTheOverlay) {
+            false => self.cache.insert(key, &record),
+            true => self.cache.remove(key),
+        }
         let Some(OpenBatch { batch, .. }) = &mut self.open else {
             return;
         };
@@ -421,9 +433,7 @@ impl<A: Clone> Pipeline<A> {
         self.unwritten_bytes -= batch.bytes;
         self.clocks.committed(batch.clocks, batch.is_synced);
         for key in &batch.keys {
-            if let Some(record) = self.overlay.written(key, ticket) {
-                self.cache.insert(key.clone(), record);
-            }
+            self.overlay.written(key, ticket);
         }
         let observed = batch.observed.into_iter();
         effects.extend(observed.map(|(key, record)| Effect::Accepted { key, record }));

@@ -12,7 +12,6 @@ impl Seen {
         if self.marks.len() < keys {
             self.marks = vec![0; keys.next_power_of_two()];
         }
-        // The first bits name the partition, which a shard has few of.
         let [.., high, low] = hash.to_be_bytes();
         let mark = u16::from_be_bytes([high, low]);
         let places = self.marks.len() as u64;

@@ -61,6 +61,11 @@ impl Batch {
         Self::default()
     }
 
+    /// Makes room for so many more changes.
+    pub fn reserve(&mut self, changes: usize) {
+        self.entries.reserve(changes);
+    }
+
     /// Sets a key.
     pub fn put(&mut self, family: Family, key: Bytes, value: Bytes) {
         let value = Some(value);

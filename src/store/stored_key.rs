@@ -16,7 +16,7 @@ use crate::key::{BucketId, KeyHash, PartitionId};
 const PREFIX_LEN: usize = 15;
 
 /// The keys of one partition whose buckets have the same n.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct SliceId {
     /// The partition.
     pub partition: PartitionId,

@@ -7,6 +7,7 @@
 
 use std::borrow::Borrow;
 use std::collections::HashMap;
+use std::collections::hash_map::Entry;
 use std::hash::{BuildHasher, Hash, Hasher};
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -15,6 +16,13 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 #[derive(Clone, Debug)]
 pub(crate) struct UnorderedMap<K, V> {
     entries: HashMap<K, V, Seed>,
+}
+
+/// Without a seed: for keys that no client chooses.
+impl<K: Eq + Hash, V> Default for UnorderedMap<K, V> {
+    fn default() -> Self {
+        Self::seeded(0)
+    }
 }
 
 impl<K: Eq + Hash, V> UnorderedMap<K, V> {
@@ -32,6 +40,14 @@ impl<K: Eq + Hash, V> UnorderedMap<K, V> {
         self.entries.get(key)
     }
 
+    pub(crate) fn get_mut(&mut self, key: &K) -> Option<&mut V> {
+        self.entries.get_mut(key)
+    }
+
+    pub(crate) fn entry(&mut self, key: K) -> Entry<'_, K, V> {
+        self.entries.entry(key)
+    }
+
     pub(crate) fn insert(&mut self, key: K, value: V) -> Option<V> {
         self.entries.insert(key, value)
     }
@@ -46,6 +62,13 @@ impl<K: Eq + Hash, V> UnorderedMap<K, V> {
 
     pub(crate) fn len(&self) -> usize {
         self.entries.len()
+    }
+
+    /// Frees memory if most of the capacity is unused.
+    pub(crate) fn shrink(&mut self) {
+        if self.entries.len() < self.entries.capacity() / 4 {
+            self.entries.shrink_to_fit();
+        }
     }
 
     pub(crate) fn clear(&mut self) {
@@ -72,6 +95,24 @@ struct Xxh3Hasher(u64);
 impl Hasher for Xxh3Hasher {
     fn write(&mut self, bytes: &[u8]) {
         self.0 = xxh3_64_with_seed(bytes, self.0);
+    }
+
+    /// A multiplication by the golden ratio, folded, mixes a number well enough (Knuth, volume 3, section 6.4).
+    fn write_u64(&mut self, number: u64) {
+        let product = u128::from(self.0 ^ number) * 0x9e37_79b9_7f4a_7c15;
+        self.0 = (product >> 64) as u64 ^ product as u64;
+    }
+
+    fn write_usize(&mut self, number: usize) {
+        self.write_u64(number as u64);
+    }
+
+    fn write_u16(&mut self, number: u16) {
+        self.write_u64(number.into());
+    }
+
+    fn write_u8(&mut self, number: u8) {
+        self.write_u64(number.into());
     }
 
     fn finish(&self) -> u64 {

@@ -16,7 +16,7 @@ fn cluster() -> (Cluster, [usize; 3]) {
         cold: false,
         stuck: Vec::new(),
     };
-    let cluster = Cluster::new(ConflictRule::Siblings, &weather);
+    let cluster = Cluster::with_caches(ConflictRule::Siblings, &weather, 0);
     let [a, b, c, _] = cluster.by_preference()[..] else {
         panic!("four nodes")
     };

@@ -79,6 +79,11 @@ pub struct Cluster {
 impl Cluster {
     /// Nodes that know nothing, whose memory may be cold, and whose clocks disagree.
     pub fn new(rule: ConflictRule, weather: &Weather) -> Self {
+        Self::with_caches(rule, weather, node::CACHE_BYTES)
+    }
+
+    /// The same with record caches of this size. Without them a corrupt record is found at once.
+    pub fn with_caches(rule: ConflictRule, weather: &Weather, cache_bytes: usize) -> Self {
         let options = CoordinatorOptions {
             read_fanout: weather.fanout,
             hedge_min: Duration::from_millis(5),
@@ -90,6 +95,7 @@ impl Cluster {
             ring: Arc::new(ring(rule)),
             secret: ContextSecret::new([7; 16]),
             options,
+            cache_bytes,
             random: Random(0),
             now: Moment::from_micros(1_000_000),
         };

@@ -23,7 +23,7 @@ use super::{Answered, CallId};
 const SHARD: ShardId = ShardId(0);
 
 /// So few that some records are found in memory and others in the store.
-const CACHE_BYTES: usize = 2_000;
+pub const CACHE_BYTES: usize = 2_000;
 
 /// Who asks a replica.
 #[derive(Clone, Copy, Debug)]
@@ -37,6 +37,7 @@ pub struct Surroundings {
     pub ring: Arc<Ring>,
     pub secret: ContextSecret,
     pub options: CoordinatorOptions,
+    pub cache_bytes: usize,
     pub random: Random,
     pub now: Moment,
 }
@@ -93,7 +94,7 @@ impl Node {
             replica: Replica::new(
                 SHARD,
                 around.secret.clone(),
-                CACHE_BYTES,
+                around.cache_bytes,
                 &mut around.random,
             ),
             inbox: Arc::default(),
@@ -114,7 +115,7 @@ impl Node {
         self.replica = Replica::new(
             SHARD,
             around.secret.clone(),
-            CACHE_BYTES,
+            around.cache_bytes,
             &mut around.random,
         );
         let members = around

@@ -1,0 +1,66 @@
+//! A record in the cache, with its key.
+
+use bytes::Bytes;
+
+use crate::store::StoredKey;
+
+/// A longer record is shared with requests: copies would cost more than they save.
+const COPIED_LEN_MAX: usize = 4096;
+
+/// Memory of an entry beyond its bytes: its slots in a table and a queue, both of which may be half empty.
+const OVERHEAD: usize = 112;
+
+/// Key and record in one allocation that no request shares. So a lookup waits for memory once and not for each piece,
+/// and the memory of a request is freed while the processor still has it in its cache.
+///
+/// The default entry has no record for any key.
+#[derive(Debug, Default)]
+pub(super) struct CacheEntry {
+    /// The key, and the record unless it is shared.
+    bytes: Box<[u8]>,
+    shared: Option<Box<Bytes>>,
+    key_len: u32,
+    /// Whether it was used since the hand has passed it.
+    pub(super) used: bool,
+}
+
+impl CacheEntry {
+    /// The memory for a key and a record of so many bytes together. The allocator adds an eighth on average.
+    pub(super) fn cost_of(len: usize) -> usize {
+        len + len / 8 + OVERHEAD
+    }
+
+    pub(super) fn cost(&self) -> usize {
+        Self::cost_of(self.bytes.len() + self.shared.as_deref().map_or(0, Bytes::len))
+    }
+
+    pub(super) fn is_of(&self, key: &StoredKey) -> bool {
+        self.bytes[..self.key_len as usize] == key.as_bytes()[..]
+    }
+
+    pub(super) fn record(&self) -> &[u8] {
+        match &self.shared {
+            Some(record) => record,
+            None => &self.bytes[self.key_len as usize..],
+        }
+    }
+
+    pub(super) fn to_record(&self) -> Bytes {
+        let shared = self.shared.as_deref().cloned();
+        shared.unwrap_or_else(|| Bytes::copy_from_slice(self.record()))
+    }
+
+    pub(super) fn set(&mut self, key: &StoredKey, record: &Bytes) {
+        let (key, is_shared) = (&key.as_bytes()[..], record.len() > COPIED_LEN_MAX);
+        self.bytes = [key, if is_shared { &[] } else { record }].concat().into();
+        self.shared = is_shared.then(|| Box::new(record.clone()));
+        self.key_len = key.len() as u32;
+    }
+
+    /// Reads a byte of each of its first cache lines. The processor fetches later ones by itself.
+    pub(super) fn touch(&self) -> u8 {
+        let last = self.bytes.len().saturating_sub(1);
+        let lines = (0..6).filter_map(|line| self.bytes.get(last.min(line * 64)));
+        lines.fold(0, |all, byte| all ^ byte)
+    }
+}
