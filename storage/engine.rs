@@ -21,6 +21,9 @@ use crate::journal::Journal;
 use crate::synced_mark::SyncedMark;
 use crate::{OpenError, log_check, tuning};
 
+/// The most bytes that RocksDB adds to a change in a batch, the batch's header included.
+const ENTRY_OVERHEAD: usize = 24;
+
 /// An open database.
 pub(crate) struct Engine {
     db: DB,
@@ -209,7 +212,8 @@ impl Journal for Arc<Engine> {
         // Inserts in the order of the keys find the way of the one before in the processor's cache. The
         // sort is stable: the last change of a key stays the last.
         entries.sort_by(|one, other| (one.family, &one.key).cmp(&(other.family, &other.key)));
-        let mut joined = WriteBatch::default();
+        let bytes = entries.iter().map(|entry| entry.bytes() + ENTRY_OVERHEAD);
+        let mut joined = WriteBatch::with_capacity_bytes(bytes.sum());
         for entries in entries.chunk_by(|one, next| one.family == next.family) {
             let handle = self.handle(entries[0].family, StoreOperation::Write)?;
             for entry in entries {

@@ -8,6 +8,10 @@ const ITEM_OVERHEAD: usize = 48;
 /// Splits items into batches of bounded count and length, in order. An item longer than a batch gets one
 /// of its own.
 pub fn packed<T>(items: Vec<T>, len: impl Fn(&T) -> usize) -> Vec<Vec<T>> {
+    let all: usize = items.iter().map(|item| len(item) + ITEM_OVERHEAD).sum();
+    if (1..=REPLICA_BATCH_ITEMS_MAX).contains(&items.len()) && all <= REPLICA_BATCH_LEN_MAX {
+        return vec![items];
+    }
     let mut batches: Vec<Vec<T>> = Vec::new();
     let mut bytes = 0;
     for item in items {

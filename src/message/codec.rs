@@ -6,12 +6,17 @@ use serde::{Deserialize, Serialize};
 use super::Kind;
 use crate::util::messagepack;
 
+/// Room for a small value with its context: from nothing, such a body would be moved six times.
+const FIRST_CAPACITY: usize = 384;
+
 /// Encodes a body.
 ///
 /// Messages are plain data, which MessagePack can always express. If encoding ever failed, the receiver
 /// would refuse the empty body with a typed error.
 pub fn encode<T: Serialize>(message: &T) -> Bytes {
-    rmp_serde::to_vec(message).map_or_else(|_| Bytes::new(), Bytes::from)
+    let mut body = Vec::with_capacity(FIRST_CAPACITY);
+    let written = rmp_serde::encode::write(&mut body, message);
+    written.map_or_else(|_| Bytes::new(), |()| body.into())
 }
 
 /// Decodes a body; bytes after it are an error.

@@ -49,6 +49,13 @@ pub struct BatchEntry {
     pub value: Option<Bytes>,
 }
 
+impl BatchEntry {
+    /// The bytes of key and value.
+    pub fn bytes(&self) -> usize {
+        self.key.len() + self.value.as_ref().map_or(0, Bytes::len)
+    }
+}
+
 /// Changes that are written atomically.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Batch {
@@ -100,9 +107,7 @@ impl Batch {
 
     /// The bytes of all keys and values.
     pub fn bytes(&self) -> usize {
-        let value = |entry: &BatchEntry| entry.value.as_ref().map_or(0, Bytes::len);
-        let bytes = |entry: &BatchEntry| entry.key.len() + value(entry);
-        self.entries.iter().map(bytes).sum()
+        self.entries.iter().map(BatchEntry::bytes).sum()
     }
 
     /// The number of changes.
