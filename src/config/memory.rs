@@ -1,8 +1,8 @@
-//! The memory for a node's data, and how it is divided.
+//! The memory of a node, and how it is divided.
 //!
 //! ```text
-//!   "50%" or "512MiB" ─► bytes ─► memtables ─► half of the rest: whole records
-//!                                              the other half: blocks of files
+//!   "50%" or "512MiB" ─► bytes ─► reserve, memtables ─► half of the rest: whole records
+//!                                                       the other half: blocks of files
 //! ```
 
 use serde::{Deserialize, Deserializer, de};
@@ -12,7 +12,7 @@ const MIB: u64 = 1024 * 1024;
 /// Smaller memtables would write files all the time.
 pub(super) const BYTES_MIN: u64 = 16 * MIB;
 
-/// A node needs memory beside its data, and so does the kernel.
+/// The kernel needs memory, too.
 pub(super) const PERCENT_MAX: u8 = 90;
 
 /// The largest memtable. In a small one inserts are cheap, since it stays in the processor's cache; a large one writes
@@ -23,6 +23,13 @@ const MEMTABLE_BYTES_MAX: u64 = 32 * MIB;
 /// A memtable has this part of the budget at most. All memtables together may take eight times as much.
 const MEMTABLE_PART: u64 = 32;
 const MEMTABLES_PARTS: u64 = 8;
+
+/// The program, its threads and its trees.
+const FIXED_BYTES: u64 = 96 * MIB;
+
+/// The part for what grows with data and load: filters and indexes of files, requests in flight, and freed memory that the
+/// allocator still holds.
+const GROWING_PART: u64 = 5;
 
 /// A budget as it is configured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -117,7 +124,8 @@ impl MemoryBudget {
             });
         }
         let memtable = MEMTABLE_BYTES_MAX.min(bytes / MEMTABLE_PART);
-        let caches = bytes - memtable * MEMTABLES_PARTS;
+        let reserve = FIXED_BYTES.min(bytes / 3) + bytes / GROWING_PART;
+        let caches = bytes - reserve - memtable * MEMTABLES_PARTS;
         Ok(MemoryParts {
             record_cache: caches / 2,
             block_cache: caches / 2,
@@ -174,11 +182,11 @@ mod tests {
     }
 
     #[test]
-    fn the_parts_of_a_budget_fit_it() {
+    fn the_parts_of_a_budget_leave_a_reserve() {
         for bytes in [BYTES_MIN, 512 * MIB, 8 * 1024 * MIB] {
             let parts = MemoryBudget::Bytes(bytes).divide(16 * 1024 * MIB).unwrap();
             let whole = parts.record_cache + parts.block_cache + 8 * parts.memtable;
-            assert!(whole <= bytes && whole > bytes / 10 * 9, "{parts:?}");
+            assert!(whole < bytes / 5 * 4 && whole > bytes / 5 * 2, "{parts:?}");
         }
     }
 
