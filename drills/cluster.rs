@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use cartwheel_client::{Client, ClientBuilder};
 use clap::Args;
+use procfs::process::Process;
 use walkdir::WalkDir;
 
 use crate::network::{bridge_address, client_address};
@@ -178,6 +179,28 @@ impl Cluster {
         files
             .filter_map(|file| Some(file.metadata().ok()?.size()))
             .sum()
+    }
+
+    /// The process of a running node.
+    pub fn process(&self, node: u64) -> Outcome<Process> {
+        let id = self.processes.borrow().get(&node).map(Child::id);
+        Ok(Process::new(
+            id.ok_or("the node was not started")?.try_into()?,
+        )?)
+    }
+
+    /// Adds a setting for the next starts.
+    pub fn set(&mut self, setting: String) {
+        self.place.set.push(setting);
+    }
+
+    /// Runs a command of the program on all running nodes.
+    pub fn command(&self, words: &str) -> Outcome {
+        let endpoints: Vec<_> = self.nodes().into_iter().map(client_address).collect();
+        let mut command = Command::new(&self.place.program);
+        command.env("CARTWHEEL_ENDPOINTS", endpoints.join(","));
+        let status = command.args(words.split(' ')).status()?;
+        ensure(status.success(), format!("`{words}` has failed: {status}"))
     }
 
     /// A builder of a client of all running nodes.

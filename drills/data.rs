@@ -110,7 +110,7 @@ impl Data {
     }
 }
 
-fn key(number: u64) -> String {
+pub fn key(number: u64) -> String {
     format!("key-{number:010}")
 }
 

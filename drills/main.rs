@@ -16,6 +16,7 @@ mod operator;
 mod outcome;
 mod rebuild;
 mod register;
+mod scale;
 mod shares;
 
 use std::process::ExitCode;
@@ -41,6 +42,7 @@ enum Drill {
     Rebuild(rebuild::Rebuild),
     Matrix(matrix::Matrix),
     Growth(growth::Growth),
+    Scale(scale::Scale),
     /// Shares by capacity, and the loss of one of three unequal zones
     Shares,
 }
@@ -67,6 +69,7 @@ async fn run(place: &Place, drill: Drill) -> Outcome {
         Drill::Rebuild(drill) => drill.run(place).await,
         Drill::Matrix(drill) => drill.run(place).await,
         Drill::Growth(drill) => drill.run(place).await,
+        Drill::Scale(drill) => drill.run(place).await,
         Drill::Shares => shares::run(place).await,
     }?;
     Ok(std::fs::remove_dir_all(&place.data)?)
