@@ -71,21 +71,21 @@ impl CorruptRepair {
         let owners = target.placement.readers_and_lost();
         let w = target.bucket.w.least(owners);
         let readers = target.readers().len();
-        let needed = match step
-            .common
-            .corrupt
-            .and(step.common.seats.readers())
-            .is_empty()
-        {
-            false => enough(owners.into(), w, readers.saturating_sub(1)),
-            // An owner of the other epoch may have acknowledged a write that only its coordinator has so far.
-            true => readers,
+        let corrupt_readers = step.common.corrupt.and(step.common.seats.readers());
+        // An owner of the other epoch may have acknowledged a write that only its coordinator has so far. So it needs
+        // all readers, and waits until those are repaired.
+        let (repaired, needed) = match corrupt_readers.is_empty() {
+            false => (
+                corrupt_readers,
+                enough(owners.into(), w, readers.saturating_sub(1)),
+            ),
+            true => (step.common.corrupt, readers),
         };
         if self.merge.sound() < needed {
             return;
         }
         let record = self.merge.encoded();
-        for place in step.common.corrupt.iter() {
+        for place in repaired.iter() {
             // The next operation that meets the record tries again.
             let _sent = step.send_repair(place, &record);
         }
