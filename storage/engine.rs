@@ -12,8 +12,8 @@ use rocksdb::properties::{
     NUM_ENTRIES_ACTIVE_MEM_TABLE, NUM_ENTRIES_IMM_MEM_TABLES,
 };
 use rocksdb::{
-    ColumnFamily, DB, DBPinnableSlice, Direction, ErrorKind, IteratorMode, ReadOptions, WriteBatch,
-    WriteOptions,
+    ColumnFamily, DB, DBPinnableSlice, Direction, ErrorKind, IteratorMode, Options, ReadOptions,
+    WriteBatch, WriteOptions,
 };
 
 use crate::directory::Lock;
@@ -247,23 +247,23 @@ fn database(
     let known: Vec<Family> = Family::OURS.into_iter().chain(extensions).collect();
     let mut families = tuning::families(&known, resources);
     families.extend(unknown_families(path, &known));
-    let mut options = tuning::database();
-    tuning::bound_open_files(&mut options, resources.open_files_max);
-    let opened = DB::open_cf_descriptors(&options, path, families);
-    opened.map_err(|source| OpenError::RocksDb {
+    let unopened = |source| OpenError::RocksDb {
         path: path.to_owned(),
         source,
-    })
+    };
+    let mut options = tuning::database().map_err(unopened)?;
+    tuning::bound_open_files(&mut options, resources.open_files_max);
+    DB::open_cf_descriptors(&options, path, families).map_err(unopened)
 }
 
 /// Families of a later version, or of an extension that this binary does not have. RocksDB opens all
 /// families or none, and the stored format can only be read from an open database.
 fn unknown_families(path: &Path, known: &[Family]) -> Vec<rocksdb::ColumnFamilyDescriptor> {
-    let found = DB::list_cf(&tuning::database(), path).unwrap_or_default();
+    let found = DB::list_cf(&Options::default(), path).unwrap_or_default();
     let known = |name: &String| known.iter().any(|family| family.name() == *name);
     let unknown = found.into_iter().filter(|name| !known(name));
     unknown
-        .map(|name| rocksdb::ColumnFamilyDescriptor::new(name, tuning::database()))
+        .map(|name| rocksdb::ColumnFamilyDescriptor::new(name, Options::default()))
         .collect()
 }
 

@@ -52,8 +52,12 @@ const WAL_BYTES_MAX: u64 = 64 * MIB as u64;
 /// One flush and one compaction: on two cores more would compete with the shards.
 const BACKGROUND_JOBS: i32 = 2;
 
-/// Written files are synced incrementally, so that a sync of the log does not queue behind a whole one.
-const BYTES_PER_SYNC: u64 = MIB as u64;
+/// Tables go to the disk in pieces of this size, each after the one before: a sync of the log queues behind one piece,
+/// and not behind a whole table (decision 63).
+const BYTES_PER_SYNC: u64 = 128 * 1024;
+
+/// Options that the bindings have no method for. Without the strict one, the pieces of a table don't wait for each other.
+const NAMED_OPTIONS: &str = "strict_bytes_per_sync=true";
 
 /// RocksDB's diagnostic log: a few megabytes suffice.
 const INFO_LOG_BYTES_MAX: usize = 4 * MIB;
@@ -66,8 +70,8 @@ const FILES_BESIDE_TABLES: u32 = 48;
 const OPEN_TABLES_MIN: u32 = 20;
 
 /// The options of the whole database.
-pub(crate) fn database() -> Options {
-    let mut options = Options::default();
+pub(crate) fn database() -> Result<Options, rocksdb::Error> {
+    let mut options = Options::default().get_options_from_string(NAMED_OPTIONS)?;
     options.create_if_missing(true);
     options.create_missing_column_families(true);
     // Recovery after a crash keeps a prefix of the log, never a gap.
@@ -75,11 +79,14 @@ pub(crate) fn database() -> Options {
     options.set_max_total_wal_size(WAL_BYTES_MAX);
     options.set_max_background_jobs(BACKGROUND_JOBS);
     options.set_bytes_per_sync(BYTES_PER_SYNC);
+    options.set_writable_file_max_buffer_size(BYTES_PER_SYNC);
+    // Else the last reader of an old memtable or file frees it, which may be a shard.
+    options.set_avoid_unnecessary_blocking_io(true);
     options.set_max_log_file_size(INFO_LOG_BYTES_MAX);
     options.set_keep_log_file_num(INFO_LOGS_KEPT);
     // Only the commit thread writes.
     options.set_allow_concurrent_memtable_write(false);
-    options
+    Ok(options)
 }
 
 /// Sets the files that RocksDB may keep open. Without a limit it never closes one, and keeps the filters
