@@ -15,9 +15,7 @@ pub(super) const BYTES_MIN: u64 = 16 * MIB;
 /// The kernel needs memory, too.
 pub(super) const PERCENT_MAX: u8 = 90;
 
-/// The largest memtable. In a small one inserts are cheap, since it stays in the processor's cache; a large one writes
-/// fewer files, which have to be merged. Over 4 000 000 keys a record costs 8.8 µs with 16 MiB, 7.6 with 32 and 8.6
-/// with 64.
+/// The most new records that go to one file. More would save merges, and make the log longer that a restart replays.
 const MEMTABLE_BYTES_MAX: u64 = 32 * MIB;
 
 /// A memtable has this part of the budget at most. All memtables together may take eight times as much.
