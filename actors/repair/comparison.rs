@@ -80,6 +80,7 @@ impl AntiEntropyParts {
         self.report_start(peer, &exchange);
         let mut found = Compared {
             as_of: exchange.as_of,
+            deferred: self.defer_copies(peer, &mut exchange),
             ..Compared::default()
         };
         let pace = &mut CopyPace::default();
@@ -113,6 +114,12 @@ impl AntiEntropyParts {
                 }
             }
         }
+    }
+
+    /// Leaves out what the peer still copies, unless this store is rebuilt: then it needs every owner.
+    fn defer_copies(&self, peer: NodeId, exchange: &mut Exchange) -> u64 {
+        let (ring, is_new) = (self.shards.ring.current(), self.rebuild.is_new());
+        exchange.defer_copies(|slice| !is_new && ring.takes_over(slice, peer))
     }
 
     /// Shows operators that a copy from a peer begins.

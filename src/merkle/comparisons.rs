@@ -23,9 +23,22 @@ pub struct Compared {
     pub failed: u64,
     /// Leaves whose records could not be read.
     pub unread: u64,
+    /// Slices that were left out, since the peer still copies them.
+    pub deferred: u64,
 }
 
 impl Compared {
+    /// Why this node may still lack a record that the peer had.
+    fn shortfall(&self) -> Option<String> {
+        match (self.failed + self.unread, self.deferred) {
+            (0, 0) => None,
+            (0, slices) => Some(format!(
+                "{slices} slices wait until the peer has copied them"
+            )),
+            _ => Some(fault(self.failed, self.unread)),
+        }
+    }
+
     /// Adds the outcome of a pull.
     pub fn add(&mut self, pulled: Delivered) {
         self.records += u64::from(pulled.tried);
@@ -121,11 +134,11 @@ impl Comparisons {
             Ok(found) => {
                 of_peer.received += found.records - found.failed;
                 of_peer.compared += found.compared;
-                let Compared { failed, unread, .. } = found;
-                if failed + unread == 0 {
+                let shortfall = found.shortfall();
+                if shortfall.is_none() {
                     of_peer.as_of = Some(found.as_of);
                 }
-                (failed + unread > 0).then(|| fault(failed, unread))
+                shortfall
             }
             Err(error) => Some(error),
         };
@@ -234,7 +247,7 @@ mod tests {
             compared: 9,
             records: 5,
             failed,
-            unread: 0,
+            ..Compared::default()
         };
         let mut described = |outcome, started| {
             comparisons.ended(NodeId(2), at(started), outcome);
@@ -249,6 +262,11 @@ mod tests {
         let expected =
             Some("2 records could not be stored, 0 parts of the data not be read".to_owned());
         assert_eq!(partly.error, expected);
+        let deferred = Compared {
+            deferred: 1,
+            ..found(0)
+        };
+        assert_eq!(described(Ok(deferred), 7).complete_ms, Some(6000));
         let failed = described(Err("no reply".to_owned()), 8);
         assert_eq!(failed.complete_ms, Some(6000));
         assert_eq!(failed.error.as_deref(), Some("no reply"));

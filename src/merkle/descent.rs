@@ -108,6 +108,16 @@ impl Descent {
         self.timeouts < TIMEOUTS_MAX
     }
 
+    /// Leaves the slices of differing roots for a later comparison. Returns their number.
+    pub(super) fn defer(&mut self, defers: impl Fn(SliceId) -> bool) -> u64 {
+        let deferred: Vec<_> = self
+            .differing
+            .extract_if(.., |root| defers(root.slice))
+            .collect();
+        self.leave(&deferred);
+        deferred.len() as u64
+    }
+
     fn leave(&mut self, nodes: &[TreeNode]) {
         for node in nodes {
             self.incomplete.insert(node.slice);

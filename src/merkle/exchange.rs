@@ -148,6 +148,14 @@ impl Exchange {
         }
     }
 
+    /// Leaves out the slices that the peer takes over and still lacks a tenth of: this node would read its records only
+    /// to find that the peer has none of them. They count as incomplete. Returns their number.
+    pub fn defer_copies(&mut self, takes_over: impl Fn(SliceId) -> bool) -> u64 {
+        let is_behind = |&(own, theirs): &(u32, u32)| theirs < own - own / 10;
+        let defers = |slice| self.records.get(&slice).is_some_and(is_behind) && takes_over(slice);
+        self.descent.defer(defers)
+    }
+
     /// Takes the sums of children, as [`Descent::compare`] does. Fails if the peer may have lost a record since the
     /// start: equal sums would no longer prove that this node has what the peer's clock covered.
     pub fn compare(
@@ -217,6 +225,9 @@ impl Exchange {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::key::{KeyHash, PartitionId};
+    use crate::merkle::{Fingerprint, Found};
+    use crate::version::Digest;
 
     #[test]
     fn sums_of_a_peer_that_has_reopened_void_the_exchange() {
@@ -234,5 +245,29 @@ mod tests {
         };
         assert_eq!(compare(7), Ok(true));
         assert_eq!(compare(8), Err(PullError::Reopened));
+    }
+
+    #[test]
+    fn a_slice_that_the_peer_still_copies_is_not_read_and_proves_nothing() {
+        let slice = |partition| SliceId {
+            partition: PartitionId(partition),
+            n: 3,
+        };
+        let with = |(partition, records)| {
+            let mut sum = Sum::default();
+            (0..records).for_each(|key| sum.add(Fingerprint::of(KeyHash(key), Digest([0; 16]))));
+            (slice(partition), Some(sum), SliceClock::default())
+        };
+        let theirs = (0..).zip([10, 95, 10]).map(with).collect();
+        let roots = TreeRootsRead::new(Default::default(), 7, vec![], theirs, vec![]);
+        let mut exchange = Exchange::new(roots, (0..).zip([100; 3]).map(with).collect(), vec![]);
+        assert_eq!(exchange.defer_copies(|taken| taken != slice(2)), 1);
+        let others = [slice(1), slice(2)];
+        assert_eq!(
+            exchange.descent.next(1),
+            Found::Inner(others.map(TreeNode::root).into())
+        );
+        let exchanged = exchange.finish();
+        assert!(exchanged.complete.keys().eq(&others) && exchanged.readable.iter().eq(&others));
     }
 }

@@ -17,7 +17,7 @@ use bytes::Bytes;
 
 use crate::bucket::Bucket;
 use crate::key::{BucketId, KeyHash, PartitionId};
-use crate::layout::{Layout, Placement, SharedLayout};
+use crate::layout::{Layout, Phase, Placement, SharedLayout};
 use crate::message::client::{QuorumOptions, RequestError};
 use crate::node::{NodeId, ShardId};
 use crate::quorum::{Quorum, QuorumKind, Zones};
@@ -150,6 +150,13 @@ impl Ring {
     /// The nodes of a slice.
     pub fn placement(&self, slice: SliceId) -> Placement {
         self.layout.placement(slice.partition, slice.n)
+    }
+
+    /// Whether a node is a new owner of a slice whose old owners still reply to reads.
+    pub fn takes_over(&self, slice: SliceId, node: NodeId) -> bool {
+        let placement = self.placement(slice);
+        let is_new = placement.owners().contains(&node) && !placement.readers().contains(&node);
+        is_new && self.layout.view().phase <= Phase::Copying
     }
 
     /// The owners of a slice but for one node.
