@@ -58,7 +58,12 @@ impl Engine {
         };
         let (mark, synced) = SyncedMark::open(path).map_err(io)?;
         log_check::check(path)?;
-        let db = database(path, resources, extensions)?;
+        if log_check::lacks_logs(path).map_err(io)? {
+            // RocksDB refuses a chain without a log, as after a crash in the first opening. This begins one, and
+            // the mark tells whether a write is lost.
+            drop(database(path, resources, extensions, false)?);
+        }
+        let db = database(path, resources, extensions, true)?;
         let found = db.latest_sequence_number();
         let lost = synced.filter(|synced| *synced > found);
         let lost = lost.map(|synced| OpenError::LostSynced {
@@ -242,6 +247,7 @@ fn database(
     path: &Path,
     resources: tuning::Resources,
     extensions: &[&'static str],
+    chains_logs: bool,
 ) -> Result<DB, OpenError> {
     let extensions = extensions.iter().copied().map(Family::Extension);
     let known: Vec<Family> = Family::OURS.into_iter().chain(extensions).collect();
@@ -251,7 +257,7 @@ fn database(
         path: path.to_owned(),
         source,
     };
-    let mut options = tuning::database().map_err(unopened)?;
+    let mut options = tuning::database(chains_logs).map_err(unopened)?;
     tuning::bound_open_files(&mut options, resources.open_files_max);
     DB::open_cf_descriptors(&options, path, families).map_err(unopened)
 }

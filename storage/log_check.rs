@@ -24,7 +24,7 @@ const KIND_AT: u64 = 6;
 /// The kind of a record that is not divided.
 const WHOLE: u8 = 1;
 
-/// The kinds that our stores have: nothing, and whole or divided records. RocksDB recognizes damage in these.
+/// The kinds of nearly all records: nothing, and whole or divided records. RocksDB recognizes damage in these.
 const USUAL_KINDS: std::ops::RangeInclusive<u8> = 0..=4;
 
 /// Checks the files that RocksDB reads first. A damaged manifest is refused.
@@ -46,6 +46,11 @@ pub(crate) fn check(path: &Path) -> Result<(), OpenError> {
     logs(path)
         .and_then(|logs| logs.iter().try_for_each(|log| make_usual(log)))
         .map_err(io)
+}
+
+/// Whether there is a database without any log.
+pub(crate) fn lacks_logs(path: &Path) -> io::Result<bool> {
+    Ok(manifest(path)?.is_some() && logs(path)?.is_empty())
 }
 
 /// The manifest that is in use, unless there is no database yet, or a file that RocksDB refuses.

@@ -59,9 +59,6 @@ const BACKGROUND_JOBS: i32 = 2;
 /// and not behind a whole table (decision 63).
 const BYTES_PER_SYNC: u64 = 128 * 1024;
 
-/// Options that the bindings have no method for. Without the strict one, the pieces of a table don't wait for each other.
-const NAMED_OPTIONS: &str = "strict_bytes_per_sync=true";
-
 /// RocksDB's diagnostic log: a few megabytes suffice.
 const INFO_LOG_BYTES_MAX: usize = 4 * MIB;
 const INFO_LOGS_KEPT: usize = 4;
@@ -72,12 +69,15 @@ const FILES_BESIDE_TABLES: u32 = 48;
 /// RocksDB's minimum.
 const OPEN_TABLES_MIN: u32 = 20;
 
-/// The options of the whole database.
-pub(crate) fn database() -> Result<Options, rocksdb::Error> {
-    let mut options = Options::default().get_options_from_string(NAMED_OPTIONS)?;
+/// The options of the whole database. With `chains_logs` each log names the end of the one before, and recovery stops
+/// where that is missing: else it goes on behind the gap (`findings/rocksdb-recovers-behind-a-gap.sh`).
+pub(crate) fn database(chains_logs: bool) -> Result<Options, rocksdb::Error> {
+    // The bindings have no methods for these. The strict one lets the pieces of a table wait for each other.
+    let named = format!("strict_bytes_per_sync=true;track_and_verify_wals={chains_logs}");
+    let mut options = Options::default().get_options_from_string(named)?;
     options.create_if_missing(true);
     options.create_missing_column_families(true);
-    // Recovery after a crash keeps a prefix of the log, never a gap.
+    // Recovery after a crash ends at the first damage.
     options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
     options.set_max_total_wal_size(WAL_BYTES_MAX);
     options.set_max_background_jobs(BACKGROUND_JOBS);

@@ -92,7 +92,7 @@ fn log(directory: &Path) -> PathBuf {
 }
 
 /// The number of surviving writes, from the first one on.
-fn left(store: &RocksStore) -> u64 {
+pub fn left(store: &RocksStore) -> u64 {
     let found = store.scan(Family::Objects, b"", b"\xff", usize::MAX);
     let found = found.unwrap();
     for (number, (found, _)) in (1..).zip(&found) {

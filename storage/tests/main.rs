@@ -15,6 +15,7 @@ mod every_key;
 mod flipped_bytes;
 mod full_disk;
 mod kill;
+mod log_gaps;
 mod opening;
 mod removals;
 mod rocks;

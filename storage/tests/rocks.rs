@@ -89,7 +89,9 @@ pub fn settings() -> FixedSettings {
 pub fn copy_files(from: &Path, to: &Path) {
     for entry in fs::read_dir(from).unwrap() {
         let entry = entry.unwrap();
-        fs::copy(entry.path(), to.join(entry.file_name())).unwrap();
+        let copied = fs::copy(entry.path(), to.join(entry.file_name()));
+        // An open store removes obsolete files in the background.
+        assert!(copied.is_ok() || !entry.path().exists(), "{copied:?}");
     }
 }
 
