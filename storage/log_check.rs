@@ -1,5 +1,6 @@
 //! Finds damage in RocksDB's logs that RocksDB can't pass: 11.8.1 reads some damaged records again and again, so that
-//! a node with one flipped bit would neither start nor say why.
+//! a node with one flipped bit would neither start nor say why. Finds zeros, too, which it passes
+//! in silence.
 //!
 //! The format: blocks of 32 KiB with records that never cross them, each with a masked CRC-32C, its length and its
 //! kind (<https://github.com/facebook/rocksdb/wiki/Write-Ahead-Log-File-Format>).
@@ -38,13 +39,16 @@ pub(crate) fn check(path: &Path) -> Result<(), OpenError> {
         source,
     };
     if let Some(manifest) = manifest(path).map_err(io)? {
-        let damage = find_damage(File::open(&manifest).map_err(io)?, 0).map_err(io)?;
+        let damage = find_damage(File::open(&manifest).map_err(io)?, 0, damage_in).map_err(io)?;
         if let Some(at) = damage {
             return Err(OpenError::DamagedManifest { path: manifest, at });
         }
     }
     logs(path)
-        .and_then(|logs| logs.iter().try_for_each(|log| make_usual(log)))
+        .and_then(|logs| {
+            logs.iter()
+                .try_for_each(|log| make_usual(log).and_then(|()| end_at_zeros(log)))
+        })
         .map_err(io)
 }
 
@@ -74,25 +78,40 @@ fn logs(path: &Path) -> io::Result<Vec<PathBuf>> {
 
 fn make_usual(log: &Path) -> io::Result<()> {
     let (mut file, mut block) = (File::open(log)?, 0);
-    while let Some(at) = find_damage(&file, block)? {
-        tracing::warn!(log = %log.display(), at, "a record of the log is damaged");
-        let writer = File::options().write(true).open(log)?;
-        writer.write_all_at(&[WHOLE], at + KIND_AT)?;
-        writer.sync_all()?;
+    while let Some(at) = find_damage(&file, block, damage_in)? {
+        expose(log, at)?;
         block = at - at % BLOCK_LEN as u64;
         file.seek(SeekFrom::Start(block))?;
     }
     Ok(())
 }
 
-/// The position of the first damaged record of an unusual kind, in a file that is read from the block at `start`.
-fn find_damage(mut file: impl Read, mut start: u64) -> io::Result<Option<u64>> {
+/// Ends recovery at pages that have not reached the disk, although later ones may have.
+fn end_at_zeros(log: &Path) -> io::Result<()> {
+    let zeros = find_damage(File::open(log)?, 0, zeros_in)?;
+    zeros.map_or(Ok(()), |at| expose(log, at))
+}
+
+/// Gives a record a kind whose checksum RocksDB verifies.
+fn expose(log: &Path, at: u64) -> io::Result<()> {
+    tracing::warn!(log = %log.display(), at, "a record of the log is damaged");
+    let writer = File::options().write(true).open(log)?;
+    writer.write_all_at(&[WHOLE], at + KIND_AT)?;
+    writer.sync_all()
+}
+
+/// The position of the first damage of one sort, in a file that is read from the block at `start`.
+fn find_damage(
+    mut file: impl Read,
+    mut start: u64,
+    find: fn(&[u8]) -> Option<usize>,
+) -> io::Result<Option<u64>> {
     let mut block = Vec::with_capacity(BLOCK_LEN);
     loop {
         block.clear();
         let limit = BLOCK_LEN as u64;
         let len = file.by_ref().take(limit).read_to_end(&mut block)?;
-        if let Some(at) = damage_in(&block) {
+        if let Some(at) = find(&block) {
             return Ok(Some(start + at as u64));
         }
         if len < BLOCK_LEN {
@@ -102,6 +121,18 @@ fn find_damage(mut file: impl Read, mut start: u64) -> io::Result<Option<u64>> {
     }
 }
 
+/// The first record without length and kind.
+fn zeros_in(block: &[u8]) -> Option<usize> {
+    let mut at = 0;
+    loop {
+        match *block.get(at..)?.first_chunk::<HEADER_LEN>()? {
+            [.., 0, 0, 0] => return Some(at),
+            [.., low, high, _] => at += HEADER_LEN + usize::from(u16::from_le_bytes([low, high])),
+        }
+    }
+}
+
+/// The first damaged record of an unusual kind.
 fn damage_in(block: &[u8]) -> Option<usize> {
     let mut at = 0;
     while let Some((header, rest)) = block.get(at..)?.split_first_chunk::<HEADER_LEN>() {
@@ -143,8 +174,8 @@ mod tests {
         let mut log = [record(1, b"one"), record(200, b"of a later version")].concat();
         log.resize(BLOCK_LEN, 0);
         log.extend(record(1, b"in the next block"));
-        assert_eq!(find_damage(&log[..], 0).unwrap(), None);
-        assert_eq!(find_damage(&b""[..], 0).unwrap(), None);
+        assert_eq!(find_damage(&log[..], 0, damage_in).unwrap(), None);
+        assert_eq!(find_damage(&b""[..], 0, damage_in).unwrap(), None);
     }
 
     #[test]
@@ -156,7 +187,10 @@ mod tests {
         log.extend(record(200, b"of a later version"));
         *log.last_mut().unwrap() ^= 1;
         log.extend(record(1, b"the last"));
-        assert_eq!(find_damage(&log[..], 0).unwrap(), Some(damaged as u64));
+        assert_eq!(
+            find_damage(&log[..], 0, damage_in).unwrap(),
+            Some(damaged as u64)
+        );
     }
 
     #[test]
@@ -175,7 +209,9 @@ mod tests {
         for at in [first, first + damaged.len(), BLOCK_LEN] {
             assert_eq!(std::mem::replace(&mut original[at + kind], WHOLE), 200);
         }
-        assert_eq!(fs::read(&log).unwrap(), original);
+        // The zeros behind them are damage, too.
+        original[first + 2 * damaged.len() + kind] = WHOLE;
+        assert!(fs::read(&log).unwrap() == original);
     }
 
     #[test]

@@ -53,6 +53,29 @@ fn a_missing_log_between_others_is_refused() {
     );
 }
 
+/// RocksDB passes over zeros in silence if the next block begins with a write.
+#[test]
+fn no_write_behind_a_block_of_zeros_is_replayed() {
+    const BLOCK_LEN: usize = 32 * 1024;
+    let (own, copy) = (TempDir::new().unwrap(), TempDir::new().unwrap());
+    let rocks = Rocks::at(own.path());
+    let shard = Shard::attach(&rocks, 0, 0);
+    let write = |number, len| {
+        shard.wait_for_ticket(shard.put(&key(number), &vec![7; len], Durability::Buffered));
+        fs::read(&logs(own.path())[0]).unwrap().len()
+    };
+    let (first, second) = (write(1, 10_000), write(2, 10_000));
+    let overhead = second - first - 10_000;
+    assert_eq!(write(3, BLOCK_LEN - second - overhead), BLOCK_LEN);
+    write(4, 10_000);
+    copy_files(own.path(), copy.path());
+    let log = &logs(copy.path())[0];
+    let mut bytes = fs::read(log).unwrap();
+    bytes[second..BLOCK_LEN].fill(0);
+    fs::write(log, bytes).unwrap();
+    assert_eq!(open(&copy).unwrap(), 2);
+}
+
 /// The number of writes that the store has.
 fn open(directory: &TempDir) -> Result<u64, OpenError> {
     RocksStore::open(options(directory.path())).map(|store| left(&store))
