@@ -13,17 +13,19 @@ use cartwheel::coordination::Known;
 use cartwheel::handoff::{CopyPace, CopyStep, Delivered, DeliveryPace};
 use cartwheel::layout::{Phase, View};
 use cartwheel::limits::RANGE_BYTES_MAX;
-use cartwheel::merkle::{SliceClocks, common_clock};
+use cartwheel::merkle::{SliceClocks, Sum, TreeNode, common_clock};
 use cartwheel::message::client::RequestError;
 use cartwheel::message::replica::HintPull;
 use cartwheel::message::tree::SliceClocksQuery;
 use cartwheel::node::NodeId;
+use cartwheel::ring::Ring;
 use cartwheel::store::{Family, HintKey, Range, SliceId, StoredKey, successor};
 use futures::future::join_all;
 use tokio::sync::Semaphore;
 
 use super::HintStoreParts;
 use super::foreground::{end_step, foreground};
+use super::trees::sums;
 use crate::runtime::ReadRange;
 
 /// The time between two passes.
@@ -99,13 +101,7 @@ impl HintStoreParts {
 
     async fn hand_on_all(&self, pace: &mut CopyPace) -> Result<Delivered, RequestError> {
         let (ring, mut all) = (self.shards.ring.current(), Delivered::default());
-        let mut strays = Vec::new();
-        for slice in ring.slices() {
-            let is_own = ring.placement(slice).owners().contains(&self.node);
-            if !is_own && !self.keys_from(slice, Bytes::new(), 1).await?.is_empty() {
-                strays.push(slice);
-            }
-        }
+        let strays = self.strays(&ring).await?;
         let clocks = match strays.is_empty() {
             true => BTreeMap::new(),
             false => self.clocks_of_others().await,
@@ -117,6 +113,31 @@ impl HintStoreParts {
             all += self.hand_on(slice, known, pace).await?;
         }
         Ok(all)
+    }
+
+    /// The slices of other owners that have records here. The store decides until it has shown none in this epoch. Then
+    /// the trees do, since each look into the store passes all removed records until they are compacted.
+    async fn strays(&self, ring: &Ring) -> Result<Vec<SliceId>, RequestError> {
+        let is_foreign = |slice: &SliceId| !ring.placement(*slice).owners().contains(&self.node);
+        let roots: Vec<_> = ring
+            .slices()
+            .filter(is_foreign)
+            .map(TreeNode::root)
+            .collect();
+        let was_clean = *self.handed_on.lock() == ring.layout().view().epoch;
+        let mut strays = Vec::new();
+        for (root, sum) in roots.iter().zip(sums(&self.shards, &roots).await?) {
+            let is_empty = was_clean && sum == Some(Sum::EMPTY);
+            if !is_empty
+                && !self
+                    .keys_from(root.slice, Bytes::new(), 1)
+                    .await?
+                    .is_empty()
+            {
+                strays.push(root.slice);
+            }
+        }
+        Ok(strays)
     }
 
     /// What the other nodes have processed of their slices. One that does not reply proves nothing.
