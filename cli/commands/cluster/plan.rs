@@ -10,6 +10,9 @@ use crate::output;
 /// The bytes per second that a node is assumed to copy: `benches/README.md` has the measured rates.
 const COPY_RATE: u64 = 20_000_000;
 
+/// Beside clients a copy takes short steps (decision 60).
+const SLOWER_BESIDE_CLIENTS: u64 = 10;
+
 /// The time of the phases of a change, with a round of gossip each second.
 const PHASES: Duration = Duration::from_secs(10);
 
@@ -43,7 +46,7 @@ fn estimate(plan: &PlannedLayout) -> Option<String> {
     let time = HumanDuration(PHASES + Duration::from_secs(most / COPY_RATE));
     let (all, rate) = (DecimalBytes(bytes(plan.moved)?), COPY_RATE / 1_000_000);
     Some(format!(
-        "about {all}, which takes {time} if each node copies {rate} MB/s"
+        "about {all}, which takes {time} if each node copies {rate} MB/s; beside clients copies may be {SLOWER_BESIDE_CLIENTS} times slower"
     ))
 }
 
