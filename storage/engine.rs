@@ -9,11 +9,11 @@ use cartwheel::store::{
 };
 use rocksdb::properties::{
     BACKGROUND_ERRORS, NUM_DELETES_ACTIVE_MEM_TABLE, NUM_DELETES_IMM_MEM_TABLES,
-    NUM_ENTRIES_ACTIVE_MEM_TABLE, NUM_ENTRIES_IMM_MEM_TABLES,
+    NUM_ENTRIES_ACTIVE_MEM_TABLE, NUM_ENTRIES_IMM_MEM_TABLES, NUM_RUNNING_COMPACTIONS,
 };
 use rocksdb::{
-    ColumnFamily, DB, DBPinnableSlice, Direction, ErrorKind, IteratorMode, Options, ReadOptions,
-    WriteBatch, WriteOptions,
+    ColumnFamily, DB, DBPinnableSlice, Direction, ErrorKind, FlushOptions, IteratorMode, Options,
+    ReadOptions, WriteBatch, WriteOptions,
 };
 
 use crate::directory::Lock;
@@ -182,6 +182,18 @@ impl Engine {
                 .compact_range_cf_opt(handle, unbounded, unbounded, &options);
         }
         self.db.property_int_value(BACKGROUND_ERRORS) == Ok(Some(0))
+    }
+
+    /// Requests a flush of the records, unless a compaction runs.
+    pub(crate) fn flush_if_idle(&self) -> Result<(), StoreError> {
+        if self.db.property_int_value(NUM_RUNNING_COMPACTIONS) != Ok(Some(0)) {
+            return Ok(());
+        }
+        let mut options = FlushOptions::default();
+        options.set_wait(false);
+        let handle = self.handle(Family::Objects, StoreOperation::Write)?;
+        let requested = self.db.flush_cf_opt(handle, &options);
+        requested.map_err(|error| failed(StoreOperation::Write, error))
     }
 
     /// Stops RocksDB's own threads, so that the process can exit while the database is open.

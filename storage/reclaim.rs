@@ -4,9 +4,9 @@
 //! its deleted keys, or has handed slices to new owners, would keep its size until as much is written again.
 
 use std::path::Path;
-use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
 use std::time::Duration;
-use std::{fs, io};
+use std::{fs, io, thread};
 
 use crate::engine::{Engine, Entries};
 
@@ -38,9 +38,25 @@ pub(crate) fn run(engine: &Engine, closed: &Receiver<()>) {
 
 fn reclaim(engine: &Engine, waves: &mut Waves, mark: &Path) -> io::Result<()> {
     match waves.has_ended(engine.count_entries().map_err(io::Error::other)?) {
-        true => attempt(mark, || engine.compact()),
+        true => attempt(mark, || compact(engine)),
         false => Ok(()),
     }
+}
+
+/// Compacts the store. RocksDB may drop the flush that this waits for if another one begins at that moment, so it is
+/// requested again.
+fn compact(engine: &Engine) -> bool {
+    let (running, ended) = sync_channel::<()>(0);
+    thread::scope(|scope| {
+        scope.spawn(move || {
+            while ended.recv_timeout(COUNT_EVERY) == Err(RecvTimeoutError::Timeout) {
+                // Its failure is that of the store, which the compaction reports.
+                let _ = engine.flush_if_idle();
+            }
+        });
+        let _running = running;
+        engine.compact()
+    })
 }
 
 /// Runs a compaction, which returns whether it has succeeded, unless a recent one has not.

@@ -42,6 +42,10 @@ fn memtable_bytes(family: Family, objects: usize) -> usize {
 /// as often, for an eighth more of the time that it takes to write one. Reads pass these tables by their filters.
 const WAITING_TABLES: i32 = 8;
 
+/// The waiting tables from which writes slow down, and stop. A restart adds up to sixteen small ones.
+const SLOWING_TABLES: i32 = 32;
+const STOPPING_TABLES: i32 = 48;
+
 /// One is filled while two are flushed, so that one slow flush does not stall writes.
 const MEMTABLES_MAX: i32 = 3;
 
@@ -136,6 +140,8 @@ fn family_options(memtable_bytes: usize, cache: &Cache) -> Options {
     options.set_memtable_whole_key_filtering(true);
     options.set_max_write_buffer_number(MEMTABLES_MAX);
     options.set_level_zero_file_num_compaction_trigger(WAITING_TABLES);
+    options.set_level_zero_slowdown_writes_trigger(SLOWING_TABLES);
+    options.set_level_zero_stop_writes_trigger(STOPPING_TABLES);
     // Nine tenths of the data are in the last level; what is above is soon merged again.
     options.set_compression_type(DBCompressionType::None);
     options.set_bottommost_compression_type(DBCompressionType::Lz4);
