@@ -83,7 +83,7 @@ impl AntiEntropyParts {
             deferred: self.defer_copies(peer, &mut exchange),
             ..Compared::default()
         };
-        let pace = &mut CopyPace::default();
+        let pace = &mut self.pace();
         loop {
             match exchange.descent.next(pace.at_once().into()) {
                 Found::Inner(nodes) => self.descend(peer, nodes, &mut exchange).await?,
@@ -113,6 +113,13 @@ impl AntiEntropyParts {
                     return Ok((found, exchanged));
                 }
             }
+        }
+    }
+
+    fn pace(&self) -> CopyPace {
+        match self.shards.ring.read().only_moves() && !self.rebuild.is_new() {
+            true => CopyPace::patient(),
+            false => CopyPace::default(),
         }
     }
 

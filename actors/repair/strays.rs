@@ -46,7 +46,7 @@ impl HintStoreParts {
             if !is_due(view, done, self.may_stand_in()) {
                 continue;
             }
-            match self.hand_on_all(&mut CopyPace::default()).await {
+            match self.hand_on_all(&mut CopyPace::patient()).await {
                 Ok(Delivered { tried, delivered }) => {
                     if tried > 0 {
                         tracing::info!(tried, delivered, "handed records on to their owners");

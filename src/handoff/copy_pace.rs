@@ -28,8 +28,11 @@ const GAIN: f64 = 1.1;
 /// A fixed time of zero, from a coarse clock, can still rise.
 const RISE_MIN: Duration = Duration::from_micros(100);
 
-/// The longest rest. A longer step has mostly waited for network or disk, which has cost clients nothing.
+/// The longest rest of an urgent copy. A longer step has mostly waited for network or disk, which has cost clients nothing.
 const REST_MAX: Duration = Duration::from_millis(2);
+
+/// A copy without urgency rests so many times longer: several nodes copy at once in a change of the layout.
+const PATIENCE: u32 = 4;
 
 /// There are clients if so many requests come in this time. A health check alone slows nothing down.
 const WINDOW_REQUESTS: u64 = 10;
@@ -60,6 +63,8 @@ pub struct CopyPace {
     /// The start of the window, and the requests until then.
     window: Option<(Moment, u64)>,
     has_clients: bool,
+    /// The factor of the rests.
+    patience: u32,
 }
 
 impl Default for CopyPace {
@@ -72,11 +77,20 @@ impl Default for CopyPace {
             fixed: None,
             window: None,
             has_clients: true,
+            patience: 1,
         }
     }
 }
 
 impl CopyPace {
+    /// The pace for records that have all their copies, and only move.
+    pub fn patient() -> Self {
+        Self {
+            patience: PATIENCE,
+            ..Self::default()
+        }
+    }
+
     /// The records or leaves of the next step, at least one.
     pub fn at_once(&self) -> u16 {
         let size = if self.is_probe() { PROBE } else { self.size };
@@ -101,7 +115,7 @@ impl CopyPace {
         }
         self.count(requests.answered, now);
         match self.has_clients {
-            true => took.min(REST_MAX),
+            true => took.min(REST_MAX) * self.patience,
             false => Duration::ZERO,
         }
     }
@@ -189,5 +203,12 @@ mod tests {
     #[test]
     fn probes_that_cost_nothing_starve_no_copy() {
         assert!(settled(0, 1000).0 >= 15);
+    }
+
+    #[test]
+    fn a_patient_copy_rests_longer() {
+        let end = Moment::default().after(REST_MAX);
+        let rest = |mut pace: CopyPace| pace.observe(CopyStep::default(), end);
+        assert!(rest(CopyPace::patient()) > rest(CopyPace::default()));
     }
 }

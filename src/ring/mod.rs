@@ -159,6 +159,11 @@ impl Ring {
         is_new && self.layout.view().phase <= Phase::Copying
     }
 
+    /// Whether a change is open in which no member is lost.
+    pub fn only_moves(&self) -> bool {
+        self.layout.view().phase != Phase::Settled && self.layout.lost().is_empty()
+    }
+
     /// The owners of a slice but for one node.
     pub fn other_owners(&self, slice: SliceId, node: NodeId) -> Vec<NodeId> {
         let placement = self.placement(slice);

@@ -11,7 +11,7 @@ use crate::output;
 const COPY_RATE: u64 = 20_000_000;
 
 /// Beside clients a copy takes short steps (decision 60).
-const SLOWER_BESIDE_CLIENTS: u64 = 10;
+const SLOWER_BESIDE_CLIENTS: u64 = 30;
 
 /// The time of the phases of a change, with a round of gossip each second.
 const PHASES: Duration = Duration::from_secs(10);
