@@ -11,6 +11,7 @@ use super::command::{Action, Command, Effect, ReplicaReply};
 use super::hints::HintChange;
 use super::large_reads::LargeReads;
 use super::loads::{Loads, LoadsFull};
+use super::peeks::Peeks;
 use super::pipeline::{Change, Pipeline};
 use super::policy::{Decision, Found, Policy};
 use super::reply::{RecordReply, ReplicaError};
@@ -32,6 +33,7 @@ pub struct Replica<A> {
     policy: Policy,
     pipeline: Pipeline<A>,
     loads: Loads<A>,
+    peeks: Peeks,
     large_reads: LargeReads<A>,
     failed: Option<StoreError>,
 }
@@ -48,6 +50,7 @@ impl<A: Clone> Replica<A> {
             policy: Policy::new(shard, secret, entropy),
             pipeline: Pipeline::new(shard, cache_bytes, entropy),
             loads: Loads::default(),
+            peeks: Peeks::default(),
             large_reads: LargeReads::default(),
             failed: None,
         }
@@ -258,7 +261,7 @@ impl<A: Clone> Replica<A> {
         if let Some(found) = self.pipeline.find(&command.key) {
             return self.run(&command, found, entropy, effects);
         }
-        match store.peek(Family::Objects, command.key.as_bytes()) {
+        match self.peek(&command, store) {
             Ok(Peek::NotInMemory) => self.load(command, effects),
             Ok(Peek::Absent) => self.run(&command, Found::Nothing, entropy, effects),
             Ok(Peek::Found(record)) => {
@@ -270,6 +273,16 @@ impl<A: Clone> Replica<A> {
                 self.run(&command, Found::Corrupt, entropy, effects);
             }
         }
+    }
+
+    /// A write always peeks: one of a new key must not wait for the disk behind reads.
+    fn peek(&mut self, command: &Command<A>, store: &dyn ReplicaStore) -> Result<Peek, StoreError> {
+        if command.is_read() && self.peeks.skips_next() {
+            return Ok(Peek::NotInMemory);
+        }
+        let found = store.peek(Family::Objects, command.key.as_bytes())?;
+        self.peeks.ended(found != Peek::NotInMemory);
+        Ok(found)
     }
 
     fn refuse(&mut self, command: &Command<A>, effects: &mut Vec<Effect<A>>) {

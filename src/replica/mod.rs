@@ -25,6 +25,7 @@ mod machine;
 mod merge;
 mod mint;
 mod overlay;
+mod peeks;
 mod pipeline;
 mod policy;
 mod reply;

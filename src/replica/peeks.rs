@@ -1,0 +1,62 @@
+//! Whether a read should look into the store's memory before it goes to the disk.
+//!
+//! A peek that fails has searched the filters and an index, and the load searches them again. With data far larger
+//! than the caches nearly all fail.
+
+/// Failures that successes have not made up for, from which peeks are left out.
+const DEBT_MAX: u8 = 64;
+
+/// The failures that one success makes up for: peeks go on while a quarter of them succeed.
+const SUCCESS_WORTH: u8 = 3;
+
+/// The peeks left out before one shows whether the caches have become useful.
+const SKIPPED: u8 = 32;
+
+/// The outcomes of the last peeks.
+#[derive(Debug, Default)]
+pub(super) struct Peeks {
+    debt: u8,
+    skips: u8,
+}
+
+impl Peeks {
+    /// Whether to leave out the next one.
+    pub(super) fn skips_next(&mut self) -> bool {
+        let left = self.skips.checked_sub(1);
+        self.skips = left.unwrap_or(0);
+        left.is_some()
+    }
+
+    pub(super) fn ended(&mut self, has_succeeded: bool) {
+        match has_succeeded {
+            true => self.debt = self.debt.saturating_sub(SUCCESS_WORTH),
+            false if self.debt == DEBT_MAX => self.skips = SKIPPED,
+            false => self.debt += 1,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The peeks of 10 000 reads, if one in so many succeeds.
+    fn made(peeks: &mut Peeks, one_in: u32) -> u32 {
+        let mut made = 0;
+        for _ in 0..10_000 {
+            if !peeks.skips_next() {
+                made += 1;
+                peeks.ended(made % one_in == 0);
+            }
+        }
+        made
+    }
+
+    #[test]
+    fn peeks_become_rare_while_most_fail_and_return_when_they_succeed() {
+        let peeks = &mut Peeks::default();
+        assert_eq!(made(peeks, 3), 10_000);
+        assert!(made(peeks, 20) < 500);
+        assert!(made(peeks, 1) > 9_900);
+    }
+}
