@@ -177,11 +177,13 @@ pub enum PlantedBug {
     PullOverlappingNodes = 82,
     /// A pull ends with its first reply, though that names a key to go on from.
     LoseTheCursor = 83,
+    /// The context of a read in a buffered bucket names first attempts by their dots alone.
+    NameNoUnsyncedId = 84,
 }
 
 impl PlantedBug {
     /// Every bug with its name.
-    pub const ALL: [(&'static str, Self); 83] = [
+    pub const ALL: [(&'static str, Self); 84] = [
         ("acknowledge-before-write", Self::AcknowledgeBeforeWrite),
         ("skip-the-overlay", Self::SkipTheOverlay),
         ("reuse-an-origin", Self::ReuseAnOrigin),
@@ -271,6 +273,7 @@ impl PlantedBug {
         ("keep-the-ghosts", Self::KeepTheGhosts),
         ("pull-overlapping-nodes", Self::PullOverlappingNodes),
         ("lose-the-cursor", Self::LoseTheCursor),
+        ("name-no-unsynced-id", Self::NameNoUnsyncedId),
     ];
 
     /// The bug with this name.

@@ -428,7 +428,10 @@ impl Read {
         }
         let context = match record.history().is_empty() {
             true => Bytes::new(),
-            false => step.seal(&record.context()),
+            false if step.common.target.bucket.durability.is_synced() => {
+                step.seal(&record.context())
+            }
+            false => step.seal(&record.context_with_ids()),
         };
         let got = Got {
             values: siblings_of(record),

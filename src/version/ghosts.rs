@@ -95,6 +95,9 @@ impl Ghosts {
 
     /// The ghosts except this write.
     pub fn without(&self, request: RequestId) -> Self {
+        if !self.contains(request) {
+            return *self;
+        }
         let mut others = Self::default();
         let kept = self.ids().iter().filter(|id| **id != short(request));
         kept.for_each(|id| {

@@ -43,7 +43,11 @@ impl Record {
         self.versions
             .retain(|version| !replaced.contains(&version.request));
         self.cover(&context.history);
-        let ghosts = self.join_ghosts(&handed_on, is_older) + self.ghosts.extend(&replaced);
+        // What is replaced now is the newest, although the context may name it among older ones.
+        let earlier = replaced
+            .iter()
+            .fold(handed_on, |ghosts, id| ghosts.without(*id));
+        let ghosts = self.join_ghosts(&earlier, is_older) + self.ghosts.extend(&replaced);
         Losses { values: 0, ghosts }
     }
 

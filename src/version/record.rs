@@ -9,6 +9,7 @@ use super::{
     Attributes, Context, Digest, Dot, EndedWrites, Ghosts, History, Origin, RequestId, Stamp,
 };
 use crate::failpoints::{self, PlantedBug};
+use crate::limits::GHOSTS_MAX;
 
 /// Treatment of concurrent values of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -147,6 +148,23 @@ impl Record {
             stamp: Stamp(self.stamp().0 + u64::from(late)),
             ghosts: self.ghosts_for(&self.versions),
         }
+    }
+
+    /// The context for a read of versions that no disk may have yet. It has the ids of all of them: if they are lost,
+    /// nothing else links their dots to a retry.
+    pub fn context_with_ids(&self) -> Context {
+        let mut context = self.context();
+        if failpoints::is_planted(PlantedBug::NameNoUnsyncedId) {
+            return context;
+        }
+        let first_attempts = self.live().filter(|version| !version.repeated);
+        // Known retries come first where the room ends.
+        let room =
+            GHOSTS_MAX.saturating_sub(self.live().filter(|version| version.repeated).count());
+        for version in first_attempts.take(room) {
+            context.ghosts.insert(version.request);
+        }
+        context
     }
 
     /// Ghosts for a context that covers these versions: those of the record, and the ids of retried

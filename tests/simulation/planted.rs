@@ -24,7 +24,11 @@ enum Shown {
 use Shown::{By, In};
 
 /// Each bug, and what shows it soonest.
-const BUGS: [(PlantedBug, Shown); 83] = [
+const BUGS: [(PlantedBug, Shown); 84] = [
+    (
+        PlantedBug::NameNoUnsyncedId,
+        In(cases::power_cuts::of_an_attempt_that_was_read),
+    ),
     (
         PlantedBug::LoseTheCursor,
         In(cases::interrupted_copies::simulation),

@@ -7,7 +7,7 @@ use cartwheel::bucket::{Bucket, BucketDurability};
 use cartwheel_simulation::{
     ClientResult, Cluster, Fault, RecordedBucket, Simulation, millis, secs,
 };
-use futures::future::join_all;
+use futures::future::{join_all, try_join};
 
 /// When the power is cut, in seconds: far enough apart for the client to be connected again, whose
 /// first attempt meets machines without power and is repeated after a second.
@@ -36,6 +36,33 @@ pub fn of_queued(seed: u64) -> Simulation {
     )
 }
 
+/// A read shows the first attempt of a put, which the cut takes from all owners. Once the retry is acknowledged, the
+/// reader replaces what it has seen.
+pub fn of_an_attempt_that_was_read(seed: u64) -> Simulation {
+    Simulation::from_seed(seed)
+        .named("a power cut between two attempts")
+        .client("alice", |cluster| async move {
+            let bucket = cluster
+                .client_of(1..=3, 20)
+                .await
+                .create_bucket(quick())
+                .await?;
+            cluster.until(millis(4_100)).await;
+            let read = async {
+                cluster.until(millis(4_300)).await;
+                bucket.get("cart").await
+            };
+            let (_, seen) =
+                try_join(bucket.put("cart", "milk").timeout(secs(20)).send(), read).await?;
+            assert_eq!(seen.values.len(), 1);
+            bucket.put("cart", "eggs").context(seen.context).await?;
+            Ok(())
+        })
+        .at(secs(4), Fault::Stick(vec![1, 2, 3]))
+        .at(millis(4_500), Fault::Crash(vec![1, 2, 3]))
+        .at(millis(4_600), Fault::Restart(vec![1, 2, 3]))
+}
+
 fn simulation(name: &str, seed: u64, stuck: Fault) -> Simulation {
     let mut simulation = Simulation::from_seed(seed)
         .named(name)
@@ -50,14 +77,17 @@ fn simulation(name: &str, seed: u64, stuck: Fault) -> Simulation {
     simulation
 }
 
-async fn alice(cluster: Cluster) -> ClientResult {
-    let policy = Bucket {
+fn quick() -> Bucket {
+    Bucket {
         name: "quick".to_owned(),
         durability: BucketDurability::Buffered,
         ..Bucket::default_bucket(3)
-    };
+    }
+}
+
+async fn alice(cluster: Cluster) -> ClientResult {
     let client = cluster.client_of(1..=3, 0).await;
-    let bucket = client.create_bucket(policy).await?;
+    let bucket = client.create_bucket(quick()).await?;
     for cut in CUTS {
         cluster.until(secs(cut) - BURST).await;
         join_all((0..WRITERS).map(|writer| write(&cluster, &bucket, cut, writer))).await;

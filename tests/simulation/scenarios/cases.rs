@@ -278,3 +278,12 @@ fn a_corrupt_record_holds_up_no_rebuild() {
             .assert_clean();
     }
 }
+
+#[test]
+fn the_context_of_an_attempt_that_all_owners_have_lost_covers_its_retry() {
+    for seed in 1..=3 {
+        cases::power_cuts::of_an_attempt_that_was_read(seed)
+            .run()
+            .assert_clean();
+    }
+}
