@@ -19,7 +19,7 @@ use cartwheel::layout::{Layout, Member};
 use cartwheel::message::client::{Delete, Get, Put, QuorumOptions, RequestError};
 use cartwheel::node::{NodeId, OperationId};
 use cartwheel::ring::{Ring, Target};
-use cartwheel::store::{Family, StoreOperation};
+use cartwheel::store::{Family, ReplicaStore, StoreOperation};
 use cartwheel::time::Moment;
 use cartwheel::version::{ConflictRule, ContextSecret, Record, RequestId};
 
@@ -254,8 +254,20 @@ impl Cluster {
             ConflictRule::Lww => self.clients.judge_last_writers(&live),
             _ => self.clients.judge(&live),
         };
+        self.reopen_failed_stores();
         complaints.extend(self.left_over());
         complaints
+    }
+
+    /// A sync that nobody waits for may have failed. Its replica learns that with the next write, and reads from its
+    /// cache until then.
+    fn reopen_failed_stores(&mut self) {
+        for at in 0..NODES {
+            if self.nodes[at].store.peek(Family::Objects, b"").is_err() {
+                self.nodes[at].store.crash(0);
+                self.restart(at);
+            }
+        }
     }
 
     fn rule(&self) -> ConflictRule {
