@@ -83,7 +83,7 @@ impl Default for CopyPace {
 }
 
 impl CopyPace {
-    /// The pace for records that have all their copies, and only move.
+    /// The pace of a planned move, and of handing records on.
     pub fn patient() -> Self {
         Self {
             patience: PATIENCE,

@@ -275,7 +275,7 @@ impl<A: Clone> Replica<A> {
         }
     }
 
-    /// A write always peeks: one of a new key must not wait for the disk behind reads.
+    /// Only reads leave out peeks: a filter tells a write at once that its key is new.
     fn peek(&mut self, command: &Command<A>, store: &dyn ReplicaStore) -> Result<Peek, StoreError> {
         if command.is_read() && self.peeks.skips_next() {
             return Ok(Peek::NotInMemory);

@@ -158,7 +158,7 @@ impl Record {
             return context;
         }
         let first_attempts = self.live().filter(|version| !version.repeated);
-        // Known retries come first where the room ends.
+        // The ids of live retries stay; the oldest ghosts make room.
         let room =
             GHOSTS_MAX.saturating_sub(self.live().filter(|version| version.repeated).count());
         for version in first_attempts.take(room) {
