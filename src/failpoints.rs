@@ -179,11 +179,13 @@ pub enum PlantedBug {
     LoseTheCursor = 83,
     /// The context of a read in a buffered bucket names first attempts by their dots alone.
     NameNoUnsyncedId = 84,
+    /// A peer that rebuilds gets no record that is only queued.
+    RebuildWithoutTheQueued = 85,
 }
 
 impl PlantedBug {
     /// Every bug with its name.
-    pub const ALL: [(&'static str, Self); 84] = [
+    pub const ALL: [(&'static str, Self); 85] = [
         ("acknowledge-before-write", Self::AcknowledgeBeforeWrite),
         ("skip-the-overlay", Self::SkipTheOverlay),
         ("reuse-an-origin", Self::ReuseAnOrigin),
@@ -274,6 +276,7 @@ impl PlantedBug {
         ("pull-overlapping-nodes", Self::PullOverlappingNodes),
         ("lose-the-cursor", Self::LoseTheCursor),
         ("name-no-unsynced-id", Self::NameNoUnsyncedId),
+        ("rebuild-without-the-queued", Self::RebuildWithoutTheQueued),
     ];
 
     /// The bug with this name.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::limits::{RANGE_BYTES_MAX, TREE_NODES_MAX};
 use cartwheel::merkle::{Sum, TreeNode};
 use cartwheel::message::client::RequestError;
@@ -45,6 +46,9 @@ impl AntiEntropyParts {
         if let Some(complete) = request.complete_as_of {
             self.remove_marks(owner, complete).await?;
         }
+        if request.age.is_none() && !failpoints::is_planted(PlantedBug::RebuildWithoutTheQueued) {
+            self.write_queued().await?;
+        }
         let (opening, ring) = (self.opening(), self.shards.ring.current());
         let shared = ring.slices_of(self.node, owner);
         let read = self
@@ -73,6 +77,20 @@ impl AntiEntropyParts {
             slices,
             stands_in,
         ))
+    }
+
+    /// Waits until ranges show the queued records, for a peer that rebuilds: its lost store may have acknowledged one of
+    /// them, and still counts for that write. The store writes in order, so any write will do.
+    async fn write_queued(&self) -> Result<(), RequestError> {
+        let has_queued = self
+            .shards
+            .figures
+            .iter()
+            .any(|own| own.lock().unwritten > 0);
+        match has_queued {
+            true => self.save_mark().await,
+            false => Ok(()),
+        }
     }
 
     /// The clocks of the slices that this node owns.

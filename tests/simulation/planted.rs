@@ -24,7 +24,11 @@ enum Shown {
 use Shown::{By, In};
 
 /// Each bug, and what shows it soonest.
-const BUGS: [(PlantedBug, Shown); 84] = [
+const BUGS: [(PlantedBug, Shown); 85] = [
+    (
+        PlantedBug::RebuildWithoutTheQueued,
+        In(cases::lost_stores::that_count_for_an_open_write),
+    ),
     (
         PlantedBug::NameNoUnsyncedId,
         In(cases::power_cuts::of_an_attempt_that_was_read),

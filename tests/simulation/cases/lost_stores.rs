@@ -1,6 +1,6 @@
 //! Nodes that start with an empty store, or with an old copy, in place of the store that they had.
 
-use cartwheel_simulation::{Fault, Simulation, millis, secs};
+use cartwheel_simulation::{Fault, Simulation, links, millis, secs};
 
 /// Nodes 1 and 3 have a write. Node 3 loses its disk.
 pub fn that_are_empty(seed: u64) -> Simulation {
@@ -70,4 +70,25 @@ fn missed_by_node_2(seed: u64) -> Simulation {
         .at(secs(4), Fault::Crash(vec![1]))
         .at(secs(5), Fault::Restart(vec![2, 3]))
         .at(secs(12), Fault::Restart(vec![1]))
+}
+
+/// Node 1 coordinates a write with a stuck disk, cut off from node 2. Node 3 stores the write and loses its disk: its
+/// acknowledgement still counts when the disk of node 1 goes on.
+pub fn that_count_for_an_open_write(seed: u64) -> Simulation {
+    Simulation::from_seed(seed)
+        .named("a lost store that counts for an open write")
+        .client("alice", |cluster| async move {
+            let writer = cluster.client_of([1], 0).await.bucket();
+            let reader = cluster.client_of([2], 0).await.bucket();
+            cluster.until(millis(3_500)).await;
+            writer.put("cart", "milk").timeout(secs(20)).await?;
+            // Node 3 may still refuse it.
+            let _ = reader.get("cart").await;
+            Ok(())
+        })
+        .at(secs(3), Fault::Cut(links(&[1], &[2])))
+        .at(secs(3), Fault::Stick(vec![1]))
+        .at(secs(4), Fault::Wipe(3))
+        .at(millis(4_100), Fault::Restart(vec![3]))
+        .at(secs(8), Fault::Unstick(vec![1]))
 }
