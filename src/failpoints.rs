@@ -181,11 +181,13 @@ pub enum PlantedBug {
     NameNoUnsyncedId = 84,
     /// A peer that rebuilds gets no record that is only queued.
     RebuildWithoutTheQueued = 85,
+    /// A new store whose records are only queued tells its peers that it is empty.
+    CallTheQueuedEmpty = 86,
 }
 
 impl PlantedBug {
     /// Every bug with its name.
-    pub const ALL: [(&'static str, Self); 85] = [
+    pub const ALL: [(&'static str, Self); 86] = [
         ("acknowledge-before-write", Self::AcknowledgeBeforeWrite),
         ("skip-the-overlay", Self::SkipTheOverlay),
         ("reuse-an-origin", Self::ReuseAnOrigin),
@@ -277,6 +279,7 @@ impl PlantedBug {
         ("lose-the-cursor", Self::LoseTheCursor),
         ("name-no-unsynced-id", Self::NameNoUnsyncedId),
         ("rebuild-without-the-queued", Self::RebuildWithoutTheQueued),
+        ("call-the-queued-empty", Self::CallTheQueuedEmpty),
     ];
 
     /// The bug with this name.

@@ -31,6 +31,8 @@ pub struct StoreRebuild {
     mark: Arc<Board<StoreMark>>,
     /// Whether the mark says that the store is complete.
     is_complete: AtomicBool,
+    /// Whether a record was queued since the start. A scan does not show it yet.
+    has_queued: AtomicBool,
     progress: Board<Rebuild>,
     /// The copy of the records, for operators.
     pub transfer: Board<Transfer>,
@@ -57,6 +59,7 @@ impl StoreRebuild {
             ring: ring.clone(),
             store: Arc::downgrade(&runtime.store),
             is_complete: AtomicBool::new(mark.is_complete),
+            has_queued: AtomicBool::new(false),
             mark: Arc::new(Board::new(mark)),
             progress: Board::new(progress),
             transfer: Board::default(),
@@ -104,6 +107,16 @@ impl StoreRebuild {
         }
     }
 
+    /// Notes that a record is queued, before a peer gets it: the store is not empty any more.
+    pub fn note_queued(&self) {
+        // The shards share the flag, so they write it only once.
+        if !self.has_queued.load(Ordering::Relaxed)
+            && !failpoints::is_planted(PlantedBug::CallTheQueuedEmpty)
+        {
+            self.has_queued.store(true, Ordering::Relaxed);
+        }
+    }
+
     /// The state of the store, for its peers.
     pub fn state(&self) -> StoreState {
         if !self.is_new() {
@@ -112,7 +125,9 @@ impl StoreRebuild {
         let store = self.store.upgrade();
         let first = store.map(|store| store.scan(Family::Objects, &[], &[u8::MAX; 4], 1));
         match first {
-            Some(Ok(first)) if first.is_empty() => StoreState::Empty,
+            Some(Ok(first)) if first.is_empty() && !self.has_queued.load(Ordering::Relaxed) => {
+                StoreState::Empty
+            }
             _ => StoreState::Partial,
         }
     }

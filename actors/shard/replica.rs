@@ -259,6 +259,9 @@ impl ReplicaActor {
     fn report(&self) {
         let mut figures = self.parts.figures.lock();
         figures.report_replica(&self.machine);
+        if figures.unwritten > 0 {
+            self.parts.rebuild.note_queued();
+        }
     }
 
     /// Continues large reads behind newly arrived commands. The coordinator and the sessions run on the

@@ -24,7 +24,11 @@ enum Shown {
 use Shown::{By, In};
 
 /// Each bug, and what shows it soonest.
-const BUGS: [(PlantedBug, Shown); 85] = [
+const BUGS: [(PlantedBug, Shown); 86] = [
+    (
+        PlantedBug::CallTheQueuedEmpty,
+        In(cases::lost_stores::that_count_for_the_first_write),
+    ),
     (
         PlantedBug::RebuildWithoutTheQueued,
         In(cases::lost_stores::that_count_for_an_open_write),

@@ -75,18 +75,31 @@ fn missed_by_node_2(seed: u64) -> Simulation {
 /// Node 1 coordinates a write with a stuck disk, cut off from node 2. Node 3 stores the write and loses its disk: its
 /// acknowledgement still counts when the disk of node 1 goes on.
 pub fn that_count_for_an_open_write(seed: u64) -> Simulation {
-    Simulation::from_seed(seed)
+    with_an_open_write(seed)
         .named("a lost store that counts for an open write")
+        .at(secs(3), Fault::Cut(links(&[1], &[2])))
+}
+
+/// The same while the store of node 1 is new and without a record, since it has never met node 2.
+pub fn that_count_for_the_first_write(seed: u64) -> Simulation {
+    with_an_open_write(seed)
+        .named("a lost store that counts for the first write")
+        .at(secs(0), Fault::Cut(links(&[1], &[2])))
+        // Else a comparison brings the write before the read.
+        .at(secs(7), Fault::Cut(links(&[1], &[3])))
+}
+
+fn with_an_open_write(seed: u64) -> Simulation {
+    Simulation::from_seed(seed)
         .client("alice", |cluster| async move {
             let writer = cluster.client_of([1], 0).await.bucket();
             let reader = cluster.client_of([2], 0).await.bucket();
-            cluster.until(millis(3_500)).await;
+            cluster.until(millis(3_970)).await;
             writer.put("cart", "milk").timeout(secs(20)).await?;
             // Node 3 may still refuse it.
             let _ = reader.get("cart").await;
             Ok(())
         })
-        .at(secs(3), Fault::Cut(links(&[1], &[2])))
         .at(secs(3), Fault::Stick(vec![1]))
         .at(secs(4), Fault::Wipe(3))
         .at(millis(4_100), Fault::Restart(vec![3]))

@@ -291,6 +291,9 @@ fn the_context_of_an_attempt_that_all_owners_have_lost_covers_its_retry() {
 #[test]
 fn a_rebuild_gets_the_open_writes_that_the_lost_store_has_acknowledged() {
     for seed in 1..=3 {
+        cases::lost_stores::that_count_for_the_first_write(seed)
+            .run()
+            .assert_clean();
         cases::lost_stores::that_count_for_an_open_write(seed)
             .run()
             .assert_clean();
