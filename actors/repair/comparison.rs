@@ -168,7 +168,9 @@ impl AntiEntropyParts {
         let read = self.shards.read_slices(&slices).await?;
         let origins = read.iter().map(|read| read.origin).collect();
         let here = read.into_iter().flat_map(|read| read.slices);
-        Ok(Exchange::new(there, here.collect(), origins))
+        let mut exchange = Exchange::new(there, here.collect(), origins);
+        exchange.includes_queued = age.is_none();
+        Ok(exchange)
     }
 
     /// What a node without peers knows: the clocks of all its slices.

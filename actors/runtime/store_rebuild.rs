@@ -140,11 +140,7 @@ impl StoreRebuild {
     /// Notes the end of an exchange.
     pub fn exchanged(&self, peer: NodeId, exchanged: &Exchanged) {
         if self.is_new() {
-            let mut progress = self.progress.lock();
-            for slice in &exchanged.readable {
-                let were_all = exchanged.complete.contains_key(slice);
-                progress.merged(*slice, peer, were_all);
-            }
+            self.progress.lock().exchanged(peer, exchanged);
         }
     }
 

@@ -51,6 +51,8 @@ pub struct Exchange {
     pub descent: Descent,
     /// The origins of this node's shards: another one may have lost a record since.
     pub own_origins: Vec<Origin>,
+    /// Whether the peer has first written its queued records, as it does for a store that rebuilds.
+    pub includes_queued: bool,
     origins: Vec<Origin>,
     own: SliceClocks,
     clocks: SliceClocks,
@@ -82,6 +84,8 @@ pub struct Exchanged {
     pub stands_in: BTreeSet<SliceId>,
     /// False if the peer knows slices of buckets that are unknown here.
     pub knows_all: bool,
+    /// Whether the peer has first written its queued records.
+    pub includes_queued: bool,
     /// Whether the peer's store may lack writes.
     pub state: StoreState,
     /// The peer's view of the layout, from before it read its trees.
@@ -130,6 +134,7 @@ impl Exchange {
             as_of: there.as_of,
             opening: there.opening,
             own_origins,
+            includes_queued: false,
             origins: there.origins,
             descent: Descent::new(&roots, &own, &theirs).with_records(most),
             records,
@@ -216,6 +221,7 @@ impl Exchange {
             complete,
             stands_in: self.stands_in,
             knows_all: self.knows_all,
+            includes_queued: self.includes_queued,
             state: self.source.0,
             view: self.source.1,
         }

@@ -11,6 +11,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::Exchanged;
 use crate::message::hello::StoreState;
 use crate::node::NodeId;
 use crate::store::SliceId;
@@ -67,8 +68,18 @@ impl Rebuild {
         }
     }
 
+    /// Notes the end of an exchange. One that began before the loss was known may have missed an open write.
+    pub fn exchanged(&mut self, peer: NodeId, exchanged: &Exchanged) {
+        if !exchanged.includes_queued {
+            return;
+        }
+        for slice in &exchanged.readable {
+            self.merged(*slice, peer, exchanged.complete.contains_key(slice));
+        }
+    }
+
     /// Notes that the records of a slice that a peer could read are merged, and whether these were all.
-    pub fn merged(&mut self, slice: SliceId, peer: NodeId, were_all: bool) {
+    fn merged(&mut self, slice: SliceId, peer: NodeId, were_all: bool) {
         let merged = self.merged.entry(slice).or_default();
         *merged.entry(peer).or_default() |= were_all;
     }
@@ -217,5 +228,20 @@ mod tests {
         rebuild.merged(SLICE, NodeId(2), false);
         assert_eq!(state_of(&rebuild, &OWNERS[..3], 2), SliceState::Complete);
         assert_eq!(state_of(&rebuild, &OWNERS[..4], 3), SliceState::Missing);
+    }
+
+    #[test]
+    fn an_exchange_counts_only_with_the_queued_records_of_the_peer() {
+        let mut rebuild = rebuild(&[(2, StoreState::Complete)], &[]);
+        for (includes_queued, state) in [(false, SliceState::Missing), (true, SliceState::Complete)]
+        {
+            let exchanged = Exchanged {
+                readable: [SLICE].into(),
+                includes_queued,
+                ..Exchanged::default()
+            };
+            rebuild.exchanged(NodeId(2), &exchanged);
+            assert_eq!(state_of(&rebuild, &OWNERS[..2], 2), state);
+        }
     }
 }
