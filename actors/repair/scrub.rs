@@ -8,13 +8,12 @@ use std::time::Duration;
 use actix::{Actor, AsyncContext, Context, Supervised};
 use cartwheel::counters::ScrubCounters;
 use cartwheel::entropy::Entropy;
-use cartwheel::handoff::Foreground;
 use cartwheel::key::KeyHash;
 use cartwheel::limits::RANGE_BYTES_MAX;
 use cartwheel::merkle::{Scrub, Scrubbed, SliceClocks};
 use cartwheel::message::client::RequestError;
 use cartwheel::replica::Action;
-use cartwheel::store::{Range, StoredKey};
+use cartwheel::store::StoredKey;
 use cartwheel::version::Origin;
 use tokio::time::sleep;
 
@@ -26,10 +25,6 @@ const AWAITED_ORIGINS_MAX: usize = 256;
 
 /// The shortest time from the end of a pass to the next one: a small store is read once a second.
 const PASS_PAUSE: Duration = Duration::from_secs(1);
-
-/// The range that is read beside clients. A megabyte of small records keeps a core from them for milliseconds; on an
-/// idle node fewer steps cost less.
-const SHORT_RANGE_BYTES: usize = 32 * 1024;
 
 /// Reads all records again and again.
 pub struct ScrubActor {
@@ -74,15 +69,9 @@ impl AntiEntropyParts {
     /// Reads up to the last record.
     async fn pass(&self, scrub: &mut Scrub) -> ScrubCounters {
         let (mut counted, mut unreadable) = (ScrubCounters::default(), BTreeSet::new());
-        let mut requests = Foreground::default();
         loop {
-            let before = std::mem::replace(&mut requests, foreground(&self.shards));
-            let bytes_max = if before == requests {
-                RANGE_BYTES_MAX
-            } else {
-                SHORT_RANGE_BYTES
-            };
-            let Some(scrubbed) = self.scrub(scrub, bytes_max, &mut unreadable).await else {
+            scrub.observe(foreground(&self.shards));
+            let Some(scrubbed) = self.scrub(scrub, &mut unreadable).await else {
                 sleep(self.pause_after(RANGE_BYTES_MAX as u64)).await;
                 continue;
             };
@@ -100,18 +89,9 @@ impl AntiEntropyParts {
     }
 
     /// Reads the next range, repairs its corrupt records, and forgets what may go. `None` if it can't be read.
-    async fn scrub(
-        &self,
-        scrub: &mut Scrub,
-        bytes_max: usize,
-        unreadable: &mut BTreeSet<u16>,
-    ) -> Option<Scrubbed> {
+    async fn scrub(&self, scrub: &mut Scrub, unreadable: &mut BTreeSet<u16>) -> Option<Scrubbed> {
         let forgettable = self.forgettable.current();
-        let range = Range {
-            bytes_max,
-            ..scrub.range()
-        };
-        let scrubbed = match self.read(range).await {
+        let scrubbed = match self.read(scrub.range()).await {
             Ok(read) => scrub.read(&read, &forgettable),
             Err(error) => {
                 tracing::warn!(%error, "could not read a range of records");

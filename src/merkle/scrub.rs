@@ -6,9 +6,14 @@ use bytes::Bytes;
 
 use super::SliceClocks;
 use crate::counters::ScrubCounters;
+use crate::handoff::Foreground;
 use crate::limits::{COUNTERS_KEPT_MAX, RANGE_BYTES_MAX};
 use crate::store::{Family, Range, RangeRead, StoredKey, successor};
 use crate::version::{Origin, Record};
+
+/// The range that is read beside clients. A megabyte of small records keeps a core from them for milliseconds; on an
+/// idle node fewer steps cost less.
+const SHORT_RANGE_BYTES: usize = 32 * 1024;
 
 /// A pass over all records of a node, range by range.
 #[derive(Debug, Default)]
@@ -17,6 +22,9 @@ pub struct Scrub {
     after: Bytes,
     /// Whether a range could not be read: the next ones end with their partition.
     is_careful: bool,
+    /// The requests of clients until the last range.
+    requests: Foreground,
+    has_clients: bool,
 }
 
 /// What a range has shown.
@@ -74,8 +82,13 @@ impl Scrub {
     pub fn from_partition(partition: u16) -> Self {
         Self {
             after: Bytes::copy_from_slice(&partition.to_be_bytes()),
-            is_careful: false,
+            ..Self::default()
         }
+    }
+
+    /// Takes the requests of clients so far. The next range is short if there were new ones.
+    pub fn observe(&mut self, requests: Foreground) {
+        self.has_clients = std::mem::replace(&mut self.requests, requests) != requests;
     }
 
     /// The next range to read.
@@ -87,7 +100,10 @@ impl Scrub {
             from: successor(&self.after),
             until: next.map_or(end, |next| Bytes::copy_from_slice(&next.to_be_bytes())),
             entries_max: usize::MAX,
-            bytes_max: RANGE_BYTES_MAX,
+            bytes_max: match self.has_clients {
+                true => SHORT_RANGE_BYTES,
+                false => RANGE_BYTES_MAX,
+            },
         }
     }
 
@@ -219,5 +235,15 @@ mod tests {
         };
         assert!(scrub.read(&rest, &SliceClocks::new()).is_last);
         assert_eq!(scrub.range().from, Scrub::default().range().from);
+    }
+
+    #[test]
+    fn ranges_are_short_only_while_requests_come() {
+        let mut scrub = Scrub::default();
+        let bytes = [0, 1, 1].map(|answered| {
+            scrub.observe(Foreground { answered, slow: 0 });
+            scrub.range().bytes_max
+        });
+        assert_eq!(bytes, [RANGE_BYTES_MAX, SHORT_RANGE_BYTES, RANGE_BYTES_MAX]);
     }
 }
