@@ -7,6 +7,7 @@ use bytes::Bytes;
 use cartwheel::store::{
     Batch, BatchEntry, Family, Peek, Range, RangeRead, StoreError, StoreOperation,
 };
+use itertools::{Either, Itertools};
 use rocksdb::properties::{
     BACKGROUND_ERRORS, NUM_DELETES_ACTIVE_MEM_TABLE, NUM_DELETES_IMM_MEM_TABLES,
     NUM_ENTRIES_ACTIVE_MEM_TABLE, NUM_ENTRIES_IMM_MEM_TABLES, NUM_RUNNING_COMPACTIONS,
@@ -18,6 +19,7 @@ use rocksdb::{
 
 use crate::directory::Lock;
 use crate::journal::Journal;
+use crate::packs::{self, PACKED, pack_of};
 use crate::synced_mark::SyncedMark;
 use crate::{OpenError, log_check, tuning};
 
@@ -99,6 +101,9 @@ impl Engine {
     }
 
     pub(crate) fn peek(&self, family: Family, key: &[u8]) -> Result<Peek, StoreError> {
+        if family == PACKED {
+            return Ok(Peek::NotInMemory);
+        }
         match self.value(family, key, &self.from_memory)? {
             Ok(Some(value)) => Ok(Peek::Found(copied(&value))),
             Ok(None) => Ok(Peek::Absent),
@@ -108,6 +113,10 @@ impl Engine {
     }
 
     pub(crate) fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        if family == PACKED {
+            let mut found = self.scan(family, key, &[key, &[0]].concat(), 1)?;
+            return Ok(found.pop().map(|(_, value)| value));
+        }
         let value = self.value(family, key, &self.from_disk)?;
         let value = value.map_err(|error| failed(StoreOperation::Read, error))?;
         Ok(value.as_ref().map(copied))
@@ -134,6 +143,25 @@ impl Engine {
         from: &[u8],
         until: &[u8],
     ) -> Result<impl Iterator<Item = Result<(Bytes, Bytes), StoreError>>, StoreError> {
+        if family != PACKED {
+            return self.stored(family, from, until).map(Either::Left);
+        }
+        let [high, low] = pack_of(until);
+        let stored = self.stored(family, &pack_of(from), &[high, low, 0])?;
+        let entries = stored.map(|pack| packs::decode(&pack?.1)).flatten_ok();
+        Ok(Either::Right(entries.filter_ok(move |(key, _)| {
+            (from..until).contains(&&key[..])
+        })))
+    }
+
+    /// The same as RocksDB has them.
+    fn stored(
+        &self,
+        family: Family,
+        from: &[u8],
+        until: &[u8],
+    ) -> Result<impl Iterator<Item = Result<(Bytes, Bytes), StoreError>> + use<'_>, StoreError>
+    {
         let handle = self.handle(family, StoreOperation::Read)?;
         // RocksDB fails on inverted bounds; the store's contract treats them as empty.
         let until = until.max(from);
@@ -233,11 +261,9 @@ impl Journal for Arc<Engine> {
         let mut joined = WriteBatch::with_capacity_bytes(bytes.sum());
         for entries in entries.chunk_by(|one, next| one.family == next.family) {
             let handle = self.handle(entries[0].family, StoreOperation::Write)?;
-            for entry in entries {
-                match &entry.value {
-                    Some(value) => joined.put_cf(handle, &entry.key, value),
-                    None => joined.delete_cf(handle, &entry.key),
-                }
+            match entries[0].family {
+                PACKED => add_packed(&mut joined, handle, entries),
+                _ => add_each(&mut joined, handle, entries),
             }
         }
         let written = self.db.write_opt(joined, &self.unsynced);
@@ -252,6 +278,21 @@ impl Journal for Arc<Engine> {
             operation: StoreOperation::Sync,
             cause: error.to_string(),
         })
+    }
+}
+
+fn add_each(batch: &mut WriteBatch, family: &ColumnFamily, entries: &[&BatchEntry]) {
+    for entry in entries {
+        match &entry.value {
+            Some(value) => batch.put_cf(family, &entry.key, value),
+            None => batch.delete_cf(family, &entry.key),
+        }
+    }
+}
+
+fn add_packed(batch: &mut WriteBatch, family: &ColumnFamily, entries: &[&BatchEntry]) {
+    for entries in entries.chunk_by(|one, next| pack_of(&one.key) == pack_of(&next.key)) {
+        batch.merge_cf(family, pack_of(&entries[0].key), packs::encode(entries));
     }
 }
 

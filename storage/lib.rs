@@ -21,6 +21,7 @@ mod health;
 mod journal;
 mod log_check;
 mod open_error;
+mod packs;
 mod readers;
 mod reclaim;
 mod rocks_store;

@@ -7,6 +7,8 @@ use rocksdb::{
     ReadTier, WriteOptions,
 };
 
+use crate::packs;
+
 /// The resource limits of a store.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Resources {
@@ -32,7 +34,7 @@ fn memtable_bytes(family: Family, objects: usize) -> usize {
     match family {
         Family::Objects => objects,
         // A leaf is written again and again: the fewer flushes, the fewer of its sums reach a table.
-        Family::Trees => 16 * MIB,
+        Family::Trees => 8 * MIB,
         Family::Hints | Family::Extension(_) => 8 * MIB,
         Family::Meta => MIB,
     }
@@ -41,6 +43,9 @@ fn memtable_bytes(family: Family, objects: usize) -> usize {
 /// Tables that wait before they are merged into the next level. RocksDB's default of four merges the same records twice
 /// as often, for an eighth more of the time that it takes to write one. Reads pass these tables by their filters.
 const WAITING_TABLES: i32 = 8;
+
+/// A merge holds a pack from each of these tables in memory.
+const WAITING_PACK_TABLES: i32 = 4;
 
 /// The waiting tables from which writes slow down, and stop. A restart adds up to sixteen small ones.
 const SLOWING_TABLES: i32 = 32;
@@ -164,6 +169,8 @@ fn tune_for_leaves(options: &mut Options, cache: &Cache) {
     let mut table = BlockBasedOptions::default();
     table.set_block_cache(cache);
     options.set_block_based_table_factory(&table);
+    packs::set_merge_operator(options);
+    options.set_level_zero_file_num_compaction_trigger(WAITING_PACK_TABLES);
     options.set_memtable_factory(MemtableFactory::Vector);
     options.set_memtable_prefix_bloom_ratio(0.0);
     options.set_bottommost_compression_type(DBCompressionType::None);

@@ -54,12 +54,12 @@ impl Subject {
         Self { store, completions }
     }
 
-    fn write(&self, ticket: u64, round: &[(Bytes, Option<Bytes>)]) {
+    fn write(&self, family: Family, ticket: u64, round: &[(Bytes, Option<Bytes>)]) {
         let mut batch = Batch::new();
         for (key, value) in round.iter().cloned() {
             match value {
-                Some(value) => batch.put(Family::Objects, key, value),
-                None => batch.delete(Family::Objects, key),
+                Some(value) => batch.put(family, key, value),
+                None => batch.delete(family, key),
             }
         }
         self.store.submit(Submission {
@@ -130,7 +130,7 @@ fn every_key_is_found_after_flushes_and_openings() {
         let subject = Subject::open(directory.path());
         let round = round(number);
         for (at, batch) in round.chunks(BATCH).enumerate() {
-            subject.write(at as u64, batch);
+            subject.write(Family::Objects, at as u64, batch);
         }
         model.extend(round);
         cold += subject.check(&model);
@@ -139,4 +139,30 @@ fn every_key_is_found_after_flushes_and_openings() {
     let found = model.values().flatten().count();
     assert!(found > 9_000, "only {found} keys are left to find");
     assert!(cold > 1_000, "only {cold} reads went to the disk");
+}
+
+/// Each opening flushes, so the parts of a pack meet in compactions.
+#[test]
+fn packed_entries_are_found_within_any_bounds_after_flushes_and_openings() {
+    let directory = TempDir::new().unwrap();
+    let mut model = Model::new();
+    for number in 0..ROUNDS {
+        let (subject, round) = (Subject::open(directory.path()), round(number));
+        for (at, batch) in round.chunks(BATCH).enumerate() {
+            subject.write(Family::Trees, at as u64, batch);
+        }
+        let some = round
+            .chunks(200)
+            .map(|entries| [entries[0].0.clone(), entries[1].0.clone()]);
+        model.extend(round.clone());
+        for mut bounds in some.chain([[Bytes::new(), Bytes::from_static(b"\xff")]]) {
+            bounds.sort();
+            let [from, until] = bounds;
+            let found = subject.store.scan(Family::Trees, &from, &until, usize::MAX);
+            let wanted = model
+                .range(from..until)
+                .filter_map(|(key, value)| Some((key.clone(), value.clone()?)));
+            assert!(wanted.eq(found.unwrap()), "round {number}");
+        }
+    }
 }
