@@ -1,7 +1,7 @@
 //! Checks across several settings.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use super::{Config, ConfigError};
 
@@ -12,6 +12,7 @@ pub(super) fn check(config: &Config) -> Result<(), ConfigError> {
         return Err(ConfigError::NoAddress { id, members });
     }
     check_own_addresses(config)?;
+    check_specified(config)?;
     check_order(config)?;
     if config.listen.insecure {
         return Ok(());
@@ -88,14 +89,12 @@ fn at_most(
     })
 }
 
-/// Checks the other members' addresses as well: records would travel to them unencrypted.
-fn check_loopback(config: &Config) -> Result<(), ConfigError> {
+/// The addresses that others connect to, with their settings.
+fn public_addresses(config: &Config) -> impl Iterator<Item = (String, &str)> {
     let own = [
         ("node.client".to_owned(), config.public_client()),
         ("node.bridge".to_owned(), config.public_bridge()),
         ("node.seed".to_owned(), &config.node.seed),
-        ("listen.client".to_owned(), config.client_address()),
-        ("listen.bridge".to_owned(), config.bridge_address()),
     ];
     let members = config.cluster.members.iter().enumerate();
     let members = members.flat_map(|(index, member)| {
@@ -105,7 +104,30 @@ fn check_loopback(config: &Config) -> Result<(), ConfigError> {
             (key("bridge"), member.bridge.as_str()),
         ]
     });
-    for (key, address) in members.chain(own) {
+    members.chain(own)
+}
+
+/// A peer that connects to 0.0.0.0 reaches its own machine.
+fn check_specified(config: &Config) -> Result<(), ConfigError> {
+    for (key, address) in public_addresses(config) {
+        if address
+            .parse::<SocketAddr>()
+            .is_ok_and(|socket| socket.ip().is_unspecified())
+        {
+            let address = address.to_owned();
+            return Err(ConfigError::Unspecified { key, address });
+        }
+    }
+    Ok(())
+}
+
+/// Checks the other members' addresses as well: records would travel to them unencrypted.
+fn check_loopback(config: &Config) -> Result<(), ConfigError> {
+    let listened = [
+        ("listen.client".to_owned(), config.client_address()),
+        ("listen.bridge".to_owned(), config.bridge_address()),
+    ];
+    for (key, address) in public_addresses(config).chain(listened) {
         if !address.is_empty() && !is_loopback(address) {
             let address = address.to_owned();
             return Err(ConfigError::NotLoopback { key, address });

@@ -81,6 +81,16 @@ pub enum ConfigError {
     /// A budget that this machine can't keep.
     #[error(transparent)]
     Memory(#[from] MemoryError),
+    /// 0.0.0.0 or `[::]` as an address that others connect to.
+    #[error(
+        "{key} = {address:?} names no machine: give an address that others can reach; listen.client and listen.bridge may name all interfaces"
+    )]
+    Unspecified {
+        /// The setting.
+        key: String,
+        /// The address.
+        address: String,
+    },
     /// An address that is not loopback, without `listen.insecure`.
     #[error(
         "{key} = {address:?} is not a loopback address: connections are neither encrypted nor authenticated; use 127.0.0.1, or pass --insecure (listen.insecure = true)"
@@ -103,6 +113,7 @@ impl ConfigError {
             | Self::Refused { key, .. }
             | Self::Repeated { key, .. }
             | Self::Extension { key, .. }
+            | Self::Unspecified { key, .. }
             | Self::NotLoopback { key, .. } => Some(key),
             Self::Order { low_key, .. } => Some(low_key),
             Self::NoAddress { .. } => Some("node.id"),

@@ -352,3 +352,17 @@ fn the_default_budget_is_that_of_the_file() {
     let config = Config::from_toml(LOCAL[0]).unwrap();
     assert_eq!(config.memory.budget, MemoryBudget::default());
 }
+
+#[test]
+fn an_address_for_others_names_a_machine() {
+    for (key, address) in [
+        ("node.client", "0.0.0.0:7400"),
+        ("node.bridge", "[::]:7401"),
+    ] {
+        let loaded = with(&[(key, address.into()), ("listen.insecure", true.into())]);
+        assert!(
+            matches!(loaded, Err(ConfigError::Unspecified { .. })),
+            "{address}"
+        );
+    }
+}
