@@ -30,7 +30,7 @@ pub async fn watch(plan: &Plan, settings: &[Setting], nodes: &mut Vec<NodeProces
                 nodes.retain(|process| process.node.id != id);
                 let config = plan.node(id).config_file();
                 output::note(&format!(
-                    "{error}\nThe other nodes keep running. To restart this one: {}",
+                    "{error}\nThe other nodes keep running. To restart this one, unless it has left the cluster: {}",
                     restart(&config, settings)
                 ));
                 ended.insert(id);
