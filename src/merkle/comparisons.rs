@@ -1,6 +1,6 @@
 //! The comparisons of a node: when and with whom the next one is, and how the last ones ended.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::handoff::Delivered;
@@ -86,8 +86,9 @@ impl Comparisons {
 
     /// Takes the peers of now: new ones get their turn, and those that are gone get none.
     pub fn peers_are(&mut self, peers: impl IntoIterator<Item = NodeId>) {
+        // A node that leaves is named twice: as a member, and as one that has departed.
+        let peers = BTreeSet::from_iter(peers).into_iter();
         let mut known = std::mem::take(&mut self.peers);
-        let peers = peers.into_iter();
         self.peers = peers
             .map(|peer| (peer, known.remove(&peer).unwrap_or_default()))
             .collect();
@@ -270,5 +271,20 @@ mod tests {
         let failed = described(Err("no reply".to_owned()), 8);
         assert_eq!(failed.complete_ms, Some(6000));
         assert_eq!(failed.error.as_deref(), Some("no reply"));
+    }
+
+    #[test]
+    fn a_peer_that_is_named_twice_keeps_its_figures() {
+        let mut comparisons = Comparisons::new(NodeId(1), Duration::ZERO, [NodeId(2)]);
+        let found = Compared {
+            records: 5,
+            ..Compared::default()
+        };
+        comparisons.ended(NodeId(2), at(1), Ok(found));
+        comparisons.peers_are([NodeId(2), NodeId(2)]);
+        assert_eq!(
+            comparisons.describe(at(2), 0, Vec::new()).peers[0].received,
+            5
+        );
     }
 }
