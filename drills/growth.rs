@@ -1,25 +1,25 @@
 //! A cluster that grows and shrinks under constant load.
+//!
+//! The load itself sends more bytes while slices move: its requests go to old and new owners. So each change is held
+//! for a time before its copies begin, which shows the bytes of the load alone.
 
-use std::collections::BTreeMap;
-use std::pin::pin;
 use std::time::{Duration, Instant};
 
-use cartwheel_client::RingDescription;
+use cartwheel::layout::{Phase, View};
+use cartwheel_client::{Client, RepairChange, RingDescription};
 use clap::Args;
-use futures::TryFutureExt;
-use tokio::time::timeout;
 
-use crate::cluster::{Cluster, Place, client_of, serves};
+use crate::cluster::{Cluster, Place, serves};
 use crate::data::{Data, RECORD_OVERHEAD};
-use crate::load::Load;
+use crate::load::{Figures, Load};
 use crate::network::peer_bytes;
 use crate::operator::Change::{self, Join, Leave};
-use crate::operator::{commit, only, settle};
+use crate::operator::{commit, commit_until, only, repair, settle};
 use crate::outcome::{Outcome, ensure};
 
 const STEPS: [[Change; 2]; 3] = [[Join(2), Join(3)], [Join(4), Join(5)], [Leave(1), Leave(2)]];
 
-/// The time without a change before and after each one.
+/// The time of each measurement of the load alone.
 const STEADY: Duration = Duration::from_secs(15);
 
 /// One node becomes three, five, and three again, under constant load
@@ -28,9 +28,25 @@ pub struct Growth {
     /// Keys with 1000 bytes each
     #[arg(long, default_value_t = 50_000)]
     keys: u64,
-    /// Requests per second. The bytes include their second writes to moving slices; at 20 copies run at full speed
+    /// Requests per second; at 20 copies run at full speed
     #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u32).range(1..))]
     rate: u32,
+}
+
+/// A cluster under load.
+struct Growing {
+    cluster: Cluster,
+    client: Client,
+    data: Data,
+    load: Load,
+}
+
+/// The measurements of some time.
+struct Span {
+    figures: Figures,
+    /// Between the nodes.
+    bytes: f64,
+    seconds: f64,
 }
 
 impl Growth {
@@ -38,88 +54,113 @@ impl Growth {
         let cluster = Cluster::found(place, 1, &[]).await?;
         let data = Data::create(&cluster, self.keys, 1000).await?;
         let client = cluster.clients().follow_layout().build().await?;
-        let mut load = Load::new(&client, self.rate);
-        steady(&mut load).await?;
+        let mut growing = Growing {
+            load: Load::new(&client, self.rate),
+            cluster,
+            client,
+            data,
+        };
+        let mut before = steady(&mut growing.load, "steady").await?;
         for (epoch, changes) in (2..).zip(STEPS) {
-            let (mut received, mut records) = (Received::default(), 0);
-            let (before, bytes, began) = (client.ring().await?, peer_bytes()?, Instant::now());
-            let counted = received.during(&cluster, change(&cluster, epoch, &changes));
-            let figures = load.during(counted.map_ok(|all| records = all)).await?;
-            let (seconds, bytes) = (
-                began.elapsed().as_secs_f64(),
-                (peer_bytes()? - bytes) as f64,
-            );
-            let copies = data.keys as f64 * new_copies(&before, &client.ring().await?);
-            let records = records as f64 / copies;
-            println!("{changes:?}: {figures}; {records:.3} records sent for each new copy");
-            ensure(figures.failed == 0, "requests have failed")?;
-            // Former owners hand on their records after the change has settled, so the time after it counts, too.
-            let [after, of_load] = [steady(&mut load).await?, steady(&mut load).await?];
-            let moved = bytes + after - of_load * (1.0 + seconds / STEADY.as_secs_f64());
-            let least = copies * (data.value_len as u64 + RECORD_OVERHEAD) as f64;
-            let (megabytes, ratio, pace) = (moved / 1e6, moved / least, seconds * 1e9 / least);
-            println!(
-                "  {megabytes:.0} MB beside the load, {ratio:.2} times the new copies; {seconds:.0} s, {pace:.0} s/GB"
-            );
+            println!("{changes:?}");
+            before = growing.step(epoch, &changes, &before).await?;
         }
-        only(&cluster, &[3, 4, 5]).await?;
-        load.check(&client).await?;
-        data.check(&cluster, 1).await
+        only(&growing.cluster, &[3, 4, 5]).await?;
+        growing.load.check(&growing.client).await?;
+        data.check(&growing.cluster, 1).await
     }
 }
 
-/// Runs the load alone. Returns the bytes between the nodes.
-async fn steady(load: &mut Load) -> Outcome<f64> {
-    let bytes = peer_bytes()?;
-    let figures = load.run_for(STEADY).await?;
-    println!("  steady: {figures}");
-    ensure(figures.failed == 0, "requests have failed")?;
-    Ok((peer_bytes()? - bytes) as f64)
-}
-
-/// The records that each node has received from each peer. It is asked often, since it forgets a peer that has left.
-#[derive(Default)]
-struct Received(BTreeMap<(u64, u64), u64>);
-
-impl Received {
-    /// The records that are received during some work.
-    async fn during(
-        &mut self,
-        cluster: &Cluster,
-        work: impl Future<Output = Outcome>,
-    ) -> Outcome<u64> {
-        let (before, mut work) = (self.count(cluster).await, pin!(work));
-        loop {
-            let ended = timeout(Duration::from_secs(1), &mut work).await;
-            let all = self.count(cluster).await;
-            if let Ok(outcome) = ended {
-                return outcome.map(|()| all - before);
-            }
-        }
+impl Growing {
+    /// Makes a change, and prints its figures. Returns those of the steady time after it.
+    async fn step(&mut self, epoch: u64, changes: &[Change], before: &Span) -> Outcome<Span> {
+        let (cluster, load) = (&self.cluster, &mut self.load);
+        let ring = self.client.ring().await?;
+        let begun = measure(load, begin(cluster, epoch, changes)).await?;
+        let held = steady(load, "held before the copies").await?;
+        let copied = measure(load, finish(cluster, epoch)).await?;
+        // Former owners hand on their records after the change has settled, so the time after it counts, too.
+        let drained = measure(load, settle(cluster, epoch)).await?;
+        let handed_on = steady(load, "settled").await?;
+        let after = steady(load, "steady").await?;
+        let moved = begun.beyond(before) + copied.beyond(&held);
+        let moved = moved + drained.beyond(&after) + handed_on.beyond(&after);
+        let least = self.least_bytes(&ring).await?;
+        let seconds = begun.seconds + copied.seconds + drained.seconds;
+        let during = begun.figures.join(copied.figures)?.join(drained.figures)?;
+        show_latency(&during, &before.figures);
+        show_copies(moved, least, seconds);
+        Ok(after)
     }
 
-    async fn count(&mut self, cluster: &Cluster) -> u64 {
-        for node in cluster.nodes() {
-            let peers = async { Outcome::Ok(client_of(node).await?.repair(None).await?.peers) };
-            // It may be starting or ending.
-            for peer in peers.await.unwrap_or_default() {
-                let most = self.0.entry((node, peer.peer.0)).or_default();
-                *most = peer.received.max(*most);
-            }
-        }
-        self.0.values().sum()
+    /// The bytes of the copies that owners have now, and did not have in an earlier ring.
+    async fn least_bytes(&self, before: &RingDescription) -> Outcome<f64> {
+        let bytes = self.data.keys * (self.data.value_len as u64 + RECORD_OVERHEAD);
+        Ok(bytes as f64 * new_copies(before, &self.client.ring().await?))
     }
 }
 
-async fn change(cluster: &Cluster, epoch: u64, changes: &[Change]) -> Outcome {
+impl Span {
+    /// The bytes beyond those of a time with the load alone.
+    fn beyond(&self, alone: &Self) -> f64 {
+        self.bytes - alone.bytes / alone.seconds * self.seconds
+    }
+}
+
+fn show_latency(during: &Figures, before: &Figures) {
+    let ratio = during.p99_ms() / before.p99_ms();
+    println!("  during the change: {during}; p99 {ratio:.2} times that before");
+}
+
+fn show_copies(moved: f64, least: f64, seconds: f64) {
+    let (megabytes, ratio, pace) = (moved / 1e6, moved / least, seconds * 1e9 / least);
+    println!(
+        "  {megabytes:.0} MB beside the load, {ratio:.2} times the new copies; {seconds:.0} s, {pace:.0} s/GB"
+    );
+}
+
+/// Runs the load beside some work. No request may fail.
+async fn measure(load: &mut Load, work: impl Future<Output = Outcome>) -> Outcome<Span> {
+    let (bytes, began) = (peer_bytes()?, Instant::now());
+    let figures = load.during(work).await?;
+    ensure(
+        figures.failed == 0,
+        format!("requests have failed: {figures}"),
+    )?;
+    Ok(Span {
+        figures,
+        bytes: (peer_bytes()? - bytes) as f64,
+        seconds: began.elapsed().as_secs_f64(),
+    })
+}
+
+/// Runs the load alone.
+async fn steady(load: &mut Load, name: &str) -> Outcome<Span> {
+    let span = measure(load, async {
+        tokio::time::sleep(STEADY).await;
+        Ok(())
+    });
+    let span = span.await?;
+    println!("  {name}: {}", span.figures);
+    Ok(span)
+}
+
+/// Takes a change up to its copies, which are paused.
+async fn begin(cluster: &Cluster, epoch: u64, changes: &[Change]) -> Outcome {
     for change in changes {
         if let Join(node) = *change {
             cluster.start(node)?;
             serves(node).await?;
         }
     }
-    commit(cluster, epoch, changes).await?;
-    settle(cluster, epoch).await
+    repair(cluster, RepairChange::Pause).await?;
+    let phase = Phase::Copying;
+    commit_until(cluster, View { epoch, phase }, changes).await
+}
+
+async fn finish(cluster: &Cluster, epoch: u64) -> Outcome {
+    repair(cluster, RepairChange::Resume).await?;
+    commit(cluster, epoch, &[]).await
 }
 
 /// The mean number of new owners of a key.

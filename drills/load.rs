@@ -176,6 +176,14 @@ impl Figures {
         Ok(self.latencies.record(latency.as_micros().try_into()?)?)
     }
 
+    /// Adds those of a later time.
+    pub fn join(mut self, later: Self) -> Outcome<Self> {
+        self.latencies.add(later.latencies)?;
+        self.failed += later.failed;
+        self.first_error = self.first_error.or(later.first_error);
+        Ok(self)
+    }
+
     pub fn succeeded(&self) -> u64 {
         self.latencies.len() - self.failed
     }

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use cartwheel::layout::Phase;
+use cartwheel::layout::{Phase, View};
 use cartwheel::membership::MemberState;
 use cartwheel::message::client::{MemberChange, StagedChange};
 use cartwheel_client::{Client, NodeId, RepairChange, ScrubCounters};
@@ -53,9 +53,15 @@ impl Change {
     }
 }
 
-/// Commits changes as this epoch, and waits until a node has settled it. The reply to a commit may be lost, so the
-/// epoch tells whether it has happened.
+/// Commits changes as this epoch, and waits until a node has settled it.
 pub async fn commit(cluster: &Cluster, epoch: u64, changes: &[Change]) -> Outcome {
+    let phase = Phase::Settled;
+    commit_until(cluster, View { epoch, phase }, changes).await
+}
+
+/// Commits changes, and waits until a node has this view. The reply to a commit may be lost, so the epoch tells whether
+/// it has happened.
+pub async fn commit_until(cluster: &Cluster, wanted: View, changes: &[Change]) -> Outcome {
     until(async || {
         let node = *cluster
             .nodes()
@@ -63,16 +69,13 @@ pub async fn commit(cluster: &Cluster, epoch: u64, changes: &[Change]) -> Outcom
             .ok_or("no node runs")?;
         let client = client_of(node).await?;
         let view = client.cluster(None).await?.view;
-        if view.epoch + 1 == epoch {
+        if view.epoch + 1 == wanted.epoch {
             for change in changes {
                 change.stage(&client).await?;
             }
             client.commit_layout().await?;
         }
-        ensure(
-            view.epoch >= epoch && view.phase == Phase::Settled,
-            format!("node {node} is at {view:?}"),
-        )
+        ensure(view >= wanted, format!("node {node} is at {view:?}"))
     })
     .await
 }
@@ -108,15 +111,18 @@ pub async fn only(cluster: &Cluster, nodes: &[u64]) -> Outcome {
     .await
 }
 
+/// Changes the comparisons of all nodes, and with them their copies.
+pub async fn repair(cluster: &Cluster, change: RepairChange) -> Outcome {
+    for node in cluster.nodes() {
+        client_of(node).await?.repair(Some(change)).await?;
+    }
+    Ok(())
+}
+
 /// Lets each node compare itself with all others, and waits until all owners are proven equal.
 pub async fn prove_equal(cluster: &Cluster) -> Outcome {
     let began = Instant::now();
-    for node in cluster.nodes() {
-        client_of(node)
-            .await?
-            .repair(Some(RepairChange::Now))
-            .await?;
-    }
+    repair(cluster, RepairChange::Now).await?;
     for node in cluster.nodes() {
         until(async || {
             let waited = began.elapsed();
