@@ -193,9 +193,7 @@ impl Gossip {
     /// Changes the state of a member for an operator. Nothing else does.
     pub fn change_state(&mut self, node: NodeId, state: MemberState) -> Result<(), UnknownMember> {
         let member = self.list.get(node).ok_or(UnknownMember { node })?;
-        let mut changed = member.next_command();
-        changed.command.state = state;
-        self.list.merge(changed);
+        self.list.merge(member.next_state(state));
         Ok(())
     }
 

@@ -70,12 +70,22 @@ impl Member {
     pub fn next_command(&self) -> Self {
         let mut command = self.command.clone();
         command.number = command.number.saturating_add(1);
-        command.settings.replaces = None;
         Self {
             node: self.node,
             command,
             published: None,
         }
+    }
+
+    /// The same with another state. Only a member that stays active remains the successor of another one.
+    #[must_use]
+    pub fn next_state(&self, state: MemberState) -> Self {
+        let mut next = self.next_command();
+        next.command.state = state;
+        if state != MemberState::Active {
+            next.command.settings.replaces = None;
+        }
+        next
     }
 }
 

@@ -114,11 +114,10 @@ impl Ring {
         }
         let mut joins = configured(list, new, |settings| settings.replaces = Some(old))?;
         joins.command.state = MemberState::Active;
-        let mut leaves = known(list, old)?.next_command();
-        leaves.command.state = match is_lost {
+        let leaves = known(list, old)?.next_state(match is_lost {
             true => MemberState::Removed,
             false => MemberState::Leaving,
-        };
+        });
         if is_lost {
             let mut list = list.clone();
             list.merge(joins.clone());

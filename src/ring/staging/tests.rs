@@ -63,9 +63,7 @@ fn followed(ring: &Ring, epoch: Epoch) -> Ring {
 }
 
 fn staged_state(list: &MemberList, node: NodeId, state: MemberState) -> Member {
-    let mut member = list.get(node).unwrap().next_command();
-    member.command.state = state;
-    member
+    list.get(node).unwrap().next_state(state)
 }
 
 fn after(ring: &Ring, list: &MemberList, change: &StagedChange) -> MemberList {
@@ -96,6 +94,25 @@ fn a_successor_gets_exactly_what_the_old_member_had() {
             .collect();
         assert_eq!(next.owners, expected);
     }
+}
+
+#[test]
+fn a_node_stays_a_successor_until_it_is_told_to_leave() {
+    let (ring, list) = (ring(), with_new_address(list()));
+    let (old, node, is_lost) = (NodeId(2), NEW, false);
+    let list = after(
+        &ring,
+        &list,
+        &Replace {
+            old,
+            new: node,
+            is_lost,
+        },
+    );
+    let list = after(&ring, &list, &Capacity { node, capacity: 2 });
+    let replaces = |state| staged_state(&list, node, state).command.settings.replaces;
+    assert_eq!(replaces(MemberState::Active), Some(old));
+    assert_eq!(replaces(MemberState::Leaving), None);
 }
 
 #[test]
