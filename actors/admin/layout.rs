@@ -13,7 +13,7 @@ use cartwheel::message::client::{
 };
 use cartwheel::message::layout::{LayoutPropose, LayoutPull, LayoutPush};
 use cartwheel::node::NodeId;
-use cartwheel::ring::Ring;
+use cartwheel::ring::{DataLoss, Ring};
 use cartwheel::time::Moment;
 
 use super::flatten;
@@ -107,7 +107,12 @@ impl LayoutAdmin {
     async fn stage(self, change: StagedChange) -> Result<ClusterDescription, RequestError> {
         self.exchange_members().await?;
         let gossip = self.members.current();
-        if let StagedChange::Replace { old, is_lost, .. } = change {
+        let taken = match change {
+            StagedChange::Replace { old, is_lost, .. } => Some((old, is_lost)),
+            StagedChange::RemoveWithData { node } => Some((node, true)),
+            _ => None,
+        };
+        if let Some((old, is_lost)) = taken {
             let presence = self.presence(old).await;
             let checked = check_replaced(gossip.list(), old, is_lost, presence);
             checked.map_err(|error| refused(&error))?;
@@ -128,7 +133,8 @@ impl LayoutAdmin {
         check_command(gossip.list(), change, presence).map_err(|error| refused(&error))?;
         if change.state == MemberState::Removed && !gossip.list().is_lost(change.node) {
             let ring = self.ring.read();
-            ring.check_removal(gossip.list(), change.node)?;
+            let checked = ring.check_removal(gossip.list(), change.node, DataLoss::Refused);
+            checked.map_err(|error| refused(&error))?;
         }
         let changed = self.members.change_state(change.node, change.state).await;
         let changed = changed.map_err(|_| RequestError::Restarted { node: self.node })?;

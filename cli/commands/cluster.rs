@@ -10,7 +10,7 @@ use cartwheel::layout::{Phase, View};
 use cartwheel::membership::MemberState;
 use cartwheel::message::client::{ClusterDescription, ClusterMember, MemberChange, StagedChange};
 use cartwheel::node::NodeId;
-use cartwheel_client::Client;
+use cartwheel_client::{Client, Error};
 use clap::{Args, Subcommand};
 
 use super::layout_history::history_as_text;
@@ -60,7 +60,7 @@ enum Action {
     /// Use it only if a node or its disk never comes back: an acknowledged write that no other node has is gone, such
     /// as one with w = 1. Nobody waits for the node any more. It leaves with the next commit, and its id can't be used
     /// again. A node that is up is refused: let it `leave`, so that it hands its data over.
-    Remove(Nodes),
+    Remove(Remove),
     /// Let a new node take over the partitions of a member with the next commit
     ///
     /// The member hands its data over, and must be up. Nothing else moves if both have the same capacity and zone.
@@ -85,6 +85,15 @@ struct Nodes {
     /// Nodes by id, such as 4 or node-4
     #[arg(required = true, value_delimiter = ',', value_parser = node)]
     nodes: Vec<NodeId>,
+}
+
+#[derive(Debug, Args)]
+struct Remove {
+    #[command(flatten)]
+    nodes: Nodes,
+    /// Give up the keys of which these nodes have the last copy. Without it such a node is refused
+    #[arg(long)]
+    accept_data_loss: bool,
 }
 
 #[derive(Debug, Args)]
@@ -175,9 +184,7 @@ impl Cluster {
                 Action::Leave(Nodes { nodes }) => {
                     show(&change(&client, nodes, MemberState::Leaving).await?, format)
                 }
-                Action::Remove(Nodes { nodes }) => {
-                    show(&change(&client, nodes, MemberState::Removed).await?, format)
-                }
+                Action::Remove(remove) => show(&remove.run(&client).await?, format),
                 Action::Replace(replace) => {
                     show(&client.stage_layout(replace.into()).await?, format)
                 }
@@ -210,6 +217,20 @@ impl Cluster {
     }
 }
 
+impl Remove {
+    async fn run(self, client: &Client) -> Result<ClusterDescription, Failure> {
+        let (nodes, state) = (self.nodes.nodes, MemberState::Removed);
+        if !self.accept_data_loss {
+            return change(client, nodes, state).await;
+        }
+        let remove = async |node| {
+            let removal = StagedChange::RemoveWithData { node };
+            client.stage_layout(removal).await
+        };
+        change_each(client, nodes, state, remove).await
+    }
+}
+
 /// Commits the changes of the members, and waits until the data has moved.
 pub async fn move_data(client: &Client, format: Option<Format>) -> Result<(), Failure> {
     let plan = client.commit_layout().await?;
@@ -220,8 +241,18 @@ pub async fn move_data(client: &Client, format: Option<Format>) -> Result<(), Fa
 /// Changes the state of members, which counts from the next commit on.
 pub async fn change(
     client: &Client,
+    nodes: Vec<NodeId>,
+    state: MemberState,
+) -> Result<ClusterDescription, Failure> {
+    let change = async |node| client.cluster(Some(MemberChange { node, state })).await;
+    change_each(client, nodes, state, change).await
+}
+
+async fn change_each(
+    client: &Client,
     mut nodes: Vec<NodeId>,
     state: MemberState,
+    change: impl AsyncFn(NodeId) -> Result<ClusterDescription, Error>,
 ) -> Result<ClusterDescription, Failure> {
     let mut cluster = client.cluster(None).await?;
     let is_known = |node: &NodeId| cluster.members.iter().any(|member| member.node == *node);
@@ -234,8 +265,7 @@ pub async fn change(
     let up: Vec<NodeId> = up.map(|member| member.node).collect();
     nodes.sort_by_key(|node| !up.contains(node));
     for (number, &node) in nodes.iter().enumerate() {
-        let change = MemberChange { node, state };
-        cluster = client.cluster(Some(change)).await.inspect_err(|_| {
+        cluster = change(node).await.inspect_err(|_| {
             for done in &nodes[..number] {
                 output::note(&format!("{done} is changed already: it is {state}"));
             }

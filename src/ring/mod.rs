@@ -6,6 +6,7 @@ mod change;
 mod departures;
 mod new_bucket;
 mod plan;
+mod removal;
 mod staging;
 mod survivors;
 mod warnings;
@@ -26,6 +27,7 @@ use crate::store::{SliceId, StoredKey};
 pub use change::{Move, Progress, Reports};
 pub use new_bucket::NewBucket;
 pub use plan::PlanError;
+pub use removal::{DataLoss, RemovalError};
 pub use staging::StageError;
 pub use survivors::SurvivorsError;
 

@@ -40,18 +40,6 @@ pub enum PlanError {
     /// The members can't share the partitions.
     #[error(transparent)]
     Claim(#[from] ClaimError),
-    /// Without the node a bucket would have more owners than there are members, and no layout could follow.
-    #[error(
-        "without {node} there are {members} active members, and a bucket has n = {n}: let a new node join first"
-    )]
-    Needed {
-        /// The node.
-        node: NodeId,
-        /// The active members without it.
-        members: usize,
-        /// The largest n of all buckets.
-        n: u8,
-    },
     /// A bucket would lose copies.
     #[error(
         "only {members} would be left, and a bucket with n = {n} would lose copies: let fewer leave"
@@ -162,16 +150,8 @@ impl Ring {
             .collect()
     }
 
-    /// Checks that enough members are left once a node is removed, which can't be undone.
-    pub fn check_removal(&self, list: &MemberList, node: NodeId) -> Result<(), PlanError> {
-        let active = list.active().filter(|member| member.node != node);
-        let n = self.largest_n();
-        self.check_members(active.count())
-            .map_err(|members| PlanError::Needed { node, members, n })
-    }
-
     /// No change takes owners from a bucket. One that has fewer than its n may stay so.
-    fn check_members(&self, members: usize) -> Result<(), usize> {
+    pub(super) fn check_members(&self, members: usize) -> Result<(), usize> {
         let needed = usize::from(self.largest_n()).min(self.layout.members().len());
         match members < needed {
             true => Err(members),
@@ -179,7 +159,7 @@ impl Ring {
         }
     }
 
-    fn largest_n(&self) -> u8 {
+    pub(super) fn largest_n(&self) -> u8 {
         self.buckets().map(|bucket| bucket.n).max().unwrap_or(1)
     }
 
@@ -219,9 +199,11 @@ impl Ring {
         let old = former.owners.iter();
         let old = old.map(|owners| &owners[..owning(owners)]);
         let mut shares: BTreeMap<NodeId, MemberShare> = BTreeMap::new();
+        let least_n = self.buckets().map(|bucket| bucket.n).min();
+        let least_n = usize::from(least_n.unwrap_or(1));
         let (mut lost, gone) = (0, next.lost_since(former));
         for (old, new) in old.zip(&next.owners) {
-            lost += u32::from(old.iter().all(|node| gone.contains(node)));
+            lost += u32::from(old.iter().take(least_n).all(|node| gone.contains(node)));
             for node in old {
                 share(&mut shares, *node).before += 1;
             }
@@ -335,6 +317,20 @@ mod tests {
     }
 
     #[test]
+    fn a_plan_counts_the_lost_partitions_of_the_bucket_with_the_fewest_owners() {
+        use MemberState::{Active, Removed};
+        let (mut ring, list) = (ring(), list(&[Removed, Active, Active, Active]));
+        let lost = |ring: &Ring| ring.describe_plan(&ring.plan(&list).unwrap()).lost;
+        assert_eq!(lost(&ring), 0);
+        ring.insert(Bucket {
+            id: crate::key::BucketId(7),
+            name: "carts".to_owned(),
+            ..Bucket::default_bucket(1)
+        });
+        assert_eq!(lost(&ring), 4);
+    }
+
+    #[test]
     fn an_open_change_moves_as_much_as_its_plan_has_said() {
         use MemberState::{Active, Leaving};
         let mut ring = ring();
@@ -384,17 +380,5 @@ mod tests {
         let (members, n) = (1, 3);
         let few = PlanError::TooFewMembers { members, n };
         assert_eq!(plan(&[Leaving, Active]), Err(few));
-    }
-
-    #[test]
-    fn no_node_is_removed_that_a_bucket_needs() {
-        use MemberState::{Active, Leaving};
-        let node = NodeId(1);
-        let check = |states: &[MemberState]| ring().check_removal(&list(states), node);
-        assert_eq!(check(&[Active; 4]), Ok(()));
-        assert_eq!(check(&[Leaving, Active, Active, Active]), Ok(()));
-        let (members, n) = (2, 3);
-        let needed = PlanError::Needed { node, members, n };
-        assert_eq!(check(&[Active, Leaving, Active, Active]), Err(needed));
     }
 }

@@ -1,6 +1,6 @@
 //! What operators stage for the next layout beside joins and leaves, as new entries of the member list.
 
-use super::{PlanError, Ring};
+use super::{DataLoss, RemovalError, Ring};
 use crate::layout::claim::Candidate;
 use crate::limits::{CAPACITY_MAX, ZONE_LEN_MAX};
 use crate::membership::{
@@ -18,9 +18,9 @@ pub enum StageError {
     /// The state of the node does not allow it.
     #[error(transparent)]
     Refused(#[from] RefusedCommand),
-    /// Too few members would be left.
+    /// Too few members or copies would be left.
     #[error(transparent)]
-    TooFew(#[from] PlanError),
+    Removal(#[from] RemovalError),
     /// The capacity is out of bounds.
     #[error("a capacity is between 1 and {CAPACITY_MAX}, not {0}")]
     Capacity(u32),
@@ -83,6 +83,12 @@ impl Ring {
             StagedChange::Replace { old, new, is_lost } => {
                 self.replace(list, (*old, *new), *is_lost)
             }
+            StagedChange::RemoveWithData { node } if list.is_lost(*node) => Ok(Vec::new()),
+            StagedChange::RemoveWithData { node } => {
+                let removed = known(list, *node)?.next_state(MemberState::Removed);
+                self.check_removal(list, *node, DataLoss::Accepted)?;
+                Ok(vec![removed])
+            }
             StagedChange::Clear => Ok(self.cleared(list)),
         }
     }
@@ -114,6 +120,9 @@ impl Ring {
         }
         let mut joins = configured(list, new, |settings| settings.replaces = Some(old))?;
         joins.command.state = MemberState::Active;
+        if is_lost && list.is_lost(old) {
+            return Ok(vec![joins]);
+        }
         let leaves = known(list, old)?.next_state(match is_lost {
             true => MemberState::Removed,
             false => MemberState::Leaving,
@@ -121,7 +130,7 @@ impl Ring {
         if is_lost {
             let mut list = list.clone();
             list.merge(joins.clone());
-            self.check_removal(&list, old)?;
+            self.check_removal(&list, old, DataLoss::Refused)?;
         }
         Ok(vec![joins, leaves])
     }

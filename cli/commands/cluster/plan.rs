@@ -30,7 +30,7 @@ pub fn plan_as_text(plan: &PlannedLayout) -> String {
     )];
     if *lost > 0 {
         lines.push(format!(
-            "{lost} of {partitions} partitions have no copy left: their data is gone"
+            "{lost} of {partitions} partitions have no copy left in the buckets with the smallest n: those keys are gone"
         ));
     }
     lines.extend(estimate(plan));

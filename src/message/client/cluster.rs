@@ -55,6 +55,11 @@ pub enum StagedChange {
         /// Whether the member never comes back: the writes that it alone has are given up.
         is_lost: bool,
     },
+    /// A lost member is removed, although it has the last copy of some keys.
+    RemoveWithData {
+        /// The member.
+        node: NodeId,
+    },
     /// All changes since the last layout are dropped, except for removed members.
     Clear,
 }
@@ -121,7 +126,7 @@ pub struct PlannedLayout {
     pub n: u8,
     /// The owners that take over a partition, each counted once a partition.
     pub moved: u32,
-    /// The partitions all of whose owners are lost for good, and their data with them.
+    /// The partitions in which all owners of some bucket are lost for good, and its keys there with them.
     pub lost: u32,
     /// The partitions that each node owns, by id.
     pub shares: Vec<MemberShare>,

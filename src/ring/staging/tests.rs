@@ -3,7 +3,7 @@ use std::sync::Arc;
 use super::*;
 use crate::bucket::Bucket;
 use crate::layout::{Epoch, Layout, LayoutState, Phase};
-use crate::message::client::StagedChange::{Capacity, Clear, Replace, Zone};
+use crate::message::client::StagedChange::{Capacity, Clear, RemoveWithData, Replace, Zone};
 
 const NEW: NodeId = NodeId(6);
 
@@ -113,6 +113,23 @@ fn a_node_stays_a_successor_until_it_is_told_to_leave() {
     let replaces = |state| staged_state(&list, node, state).command.settings.replaces;
     assert_eq!(replaces(MemberState::Active), Some(old));
     assert_eq!(replaces(MemberState::Leaving), None);
+}
+
+#[test]
+fn a_member_with_last_copies_is_replaced_once_their_loss_is_accepted() {
+    let (mut ring, list) = (ring(), with_new_address(list()));
+    ring.insert(Bucket {
+        id: crate::key::BucketId(7),
+        name: "carts".to_owned(),
+        ..Bucket::default_bucket(1)
+    });
+    let (old, new, is_lost) = (NodeId(2), NEW, true);
+    let replace = Replace { old, new, is_lost };
+    let refused = ring.stage(&list, &replace).unwrap_err().to_string();
+    assert!(refused.starts_with("node-2 has the last copy"), "{refused}");
+    let list = after(&ring, &list, &RemoveWithData { node: old });
+    let next = ring.plan(&after(&ring, &list, &replace)).unwrap();
+    assert_eq!(share(&next, 6), share(&ring.layout.state().epoch, 2));
 }
 
 #[test]

@@ -101,6 +101,7 @@ fn staged() -> Vec<Example> {
             "a successor",
             stage(StagedChange::Replace { old, new, is_lost }),
         ),
+        request("a loss", stage(StagedChange::RemoveWithData { node })),
         request("nothing", stage(StagedChange::Clear)),
         reply::<LayoutStage>("one member, while a change is open", cluster()),
     ]
