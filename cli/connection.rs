@@ -5,13 +5,19 @@ use std::io;
 use std::time::Duration;
 
 use cartwheel_client::{Client, ClientBuilder};
+use tokio::time::{Instant, sleep};
 
 use crate::arguments::Target;
 use crate::endpoint::Endpoint;
 use crate::failure::Failure;
+use crate::output;
 
 /// Client name in the logs of the nodes.
 const NAME: &str = concat!("cartwheel command line ", env!("CARGO_PKG_VERSION"));
+
+/// The time for which a wait goes on without any reply, and the time between its attempts.
+const PATIENCE: Duration = Duration::from_secs(60);
+const LOOK_AGAIN: Duration = Duration::from_secs(5);
 
 impl Target {
     /// The timeout of a request.
@@ -36,6 +42,18 @@ impl Target {
             .timeout(self.timeout())
             .connect_timeout(self.timeout())
             .name(NAME)
+    }
+}
+
+/// Repeats a look at the cluster that fails: a long wait must not end because one node restarts.
+pub async fn patiently<T>(look: impl AsyncFn() -> Result<T, Failure>) -> Result<T, Failure> {
+    let began = Instant::now();
+    loop {
+        match look().await {
+            Err(error) if began.elapsed() < PATIENCE => output::note(&format!("waiting: {error}")),
+            outcome => return outcome,
+        }
+        sleep(LOOK_AGAIN).await;
     }
 }
 

@@ -13,7 +13,7 @@ use cartwheel::message::client::{
 };
 use cartwheel::message::layout::{LayoutPropose, LayoutPull, LayoutPush};
 use cartwheel::node::NodeId;
-use cartwheel::ring::{DataLoss, Ring};
+use cartwheel::ring::{DataLoss, Reports, Ring};
 use cartwheel::time::Moment;
 
 use super::flatten;
@@ -152,9 +152,12 @@ impl LayoutAdmin {
         let (ring, gossip) = (self.ring.current(), self.members.current());
         let now = self.clock.now();
         let members = gossip.list().iter();
+        let reports = Reports::of(&gossip, now).within(ring.layout().lineage());
         Ok(ClusterDescription {
             view: ring.layout().view(),
             moving: ring.moving(),
+            waits_for: ring.awaited(&reports).into_iter().collect(),
+            handing_on: ring.departed(gossip.list()).map(|own| own.node).collect(),
             members: members
                 .map(|member| describe(member, &ring, &gossip, now))
                 .collect(),

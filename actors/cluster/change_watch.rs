@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use actix::{Actor, Addr, Context, Supervised};
 use cartwheel::layout::{LayoutState, Turn, View};
-use cartwheel::membership::{Gossip, PHI_DOWN};
+use cartwheel::membership::Gossip;
 use cartwheel::merkle::Takeover;
 use cartwheel::message::layout::LayoutPull;
 use cartwheel::node::NodeId;
@@ -75,7 +75,8 @@ impl ChangeWatchParts {
 
     /// The layout that this node has to follow next.
     async fn next(&self) -> Option<LayoutState> {
-        let (ring, reports) = (self.ring.current(), self.reports());
+        let ring = self.ring.current();
+        let reports = Reports::of(&self.members.current(), self.clock.now());
         let (state, own) = (ring.layout().state(), ring.layout().view());
         if let Some(newer) = self.pull_newer(&reports, state.epoch.turn()).await {
             return Some(newer);
@@ -158,25 +159,6 @@ impl ChangeWatchParts {
         if progress_of(&gossip, self.node) != Some(progress) {
             post(&self.members.actor, Report(progress));
         }
-    }
-
-    fn reports(&self) -> Reports {
-        let (gossip, now) = (self.members.current(), self.clock.now());
-        let mut reports = Reports::default();
-        for member in gossip.list().iter() {
-            if gossip.list().is_lost(member.node) {
-                reports.lost.insert(member.node);
-                continue;
-            }
-            if gossip.phi(member.node, now) >= PHI_DOWN {
-                reports.away.insert(member.node);
-            }
-            let progress = progress_of(&gossip, member.node);
-            reports
-                .progress
-                .extend(progress.map(|own| (member.node, own)));
-        }
-        reports
     }
 }
 

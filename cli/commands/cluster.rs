@@ -2,11 +2,10 @@
 
 mod init;
 mod plan;
+mod progress;
 
 use std::num::ParseIntError;
-use std::time::{Duration, Instant};
 
-use cartwheel::layout::{Phase, View};
 use cartwheel::membership::MemberState;
 use cartwheel::message::client::{ClusterDescription, ClusterMember, MemberChange, StagedChange};
 use cartwheel::node::NodeId;
@@ -21,12 +20,8 @@ use crate::failure::Failure;
 use crate::output::{self, Format};
 use crate::usage_error::UsageError;
 use plan::plan_as_text;
-
-/// The time between two looks at a change that is waited for.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
-
-/// The time until the progress of a change that stands still is printed again.
-const REPEAT_EVERY: Duration = Duration::from_secs(10);
+use progress::progress;
+pub use progress::settled;
 
 /// Show the members, or change them
 ///
@@ -274,29 +269,6 @@ async fn change_each(
     Ok(cluster)
 }
 
-/// Waits until an epoch is settled on all nodes that are up, and those that leave may be stopped.
-pub async fn settled(client: &Client, epoch: u64) -> Result<(), Failure> {
-    let phase = Phase::Settled;
-    let is_settled = |view: View| view >= View { epoch, phase };
-    let (mut shown, mut since) = (None, Instant::now());
-    loop {
-        let cluster = client.cluster(None).await?;
-        // Each reply may come from another node, and some are behind.
-        let is_news = cluster.view.epoch >= epoch && Some(cluster.view) > shown;
-        if is_news && !is_settled(cluster.view) || since.elapsed() >= REPEAT_EVERY {
-            output::note(&progress(&cluster));
-            (shown, since) = (shown.max(Some(cluster.view)), Instant::now());
-        }
-        let is_done = |member: &ClusterMember| is_settled(member.view) && !hands_on(member);
-        let mut up = cluster.members.iter().filter(|member| member.is_up);
-        if is_settled(cluster.view) && up.all(is_done) {
-            output::note(&progress(&cluster));
-            return Ok(());
-        }
-        tokio::time::sleep(LOOK_EVERY).await;
-    }
-}
-
 fn show(cluster: &ClusterDescription, format: Option<Format>) -> Result<(), Failure> {
     Ok(output::show(format, cluster, cluster_as_text)?)
 }
@@ -327,11 +299,6 @@ fn cells(member: &ClusterMember) -> [String; HEADINGS.len()] {
     ]
 }
 
-/// Whether a node that leaves still hands records on.
-fn hands_on(member: &ClusterMember) -> bool {
-    member.is_up && member.state == MemberState::Leaving && member.has_data
-}
-
 /// What operators have decided, and whether a node that leaves is still needed.
 fn state(member: &ClusterMember) -> String {
     match (member.state, member.has_data) {
@@ -340,37 +307,6 @@ fn state(member: &ClusterMember) -> String {
         (MemberState::Active, false) => "joins with the next commit".to_owned(),
         (state, _) => state.to_string(),
     }
-}
-
-/// How far the change is, and what it waits for.
-fn progress(cluster: &ClusterDescription) -> String {
-    let view = cluster.view;
-    if view.phase == Phase::Settled {
-        let leaving = cluster.members.iter().filter(|member| hands_on(member));
-        let leaving: Vec<String> = leaving.map(|member| member.node.to_string()).collect();
-        return match leaving.is_empty() {
-            true => format!("epoch {}, no change under way", view.epoch),
-            false => format!(
-                "epoch {}, no change under way; {} must not be stopped yet",
-                view.epoch,
-                leaving.join(", ")
-            ),
-        };
-    }
-    let behind = cluster.members.iter().filter(|member| {
-        let copies = view.phase == Phase::Copying && member.copied < view.epoch;
-        let has_gone = member.state == MemberState::Leaving && !member.has_data;
-        let is_member = matches!(member.state, MemberState::Active | MemberState::Leaving);
-        let takes_part = !has_gone && is_member;
-        takes_part && (member.view < view || copies)
-    });
-    let behind: Vec<String> = behind.map(|member| member.node.to_string()).collect();
-    let waits = match behind.is_empty() {
-        true => String::new(),
-        false => format!("; it waits for {}", behind.join(", ")),
-    };
-    let (epoch, phase, moving) = (view.epoch, view.phase, cluster.moving);
-    format!("change to epoch {epoch}: {phase}, {moving} copies of partitions move{waits}")
 }
 
 #[cfg(test)]
@@ -384,46 +320,13 @@ mod tests {
         assert!(node("four").is_err());
     }
 
-    fn member(node: u64, phase: Phase, copied: u64) -> ClusterMember {
-        ClusterMember {
-            node: NodeId(node),
-            state: MemberState::Active,
-            client: String::new(),
-            bridge: String::new(),
-            zone: String::new(),
-            capacity: 1,
-            is_up: true,
-            view: View { epoch: 2, phase },
-            copied,
-            has_data: true,
-        }
-    }
-
     #[test]
     fn a_node_that_leaves_says_whether_it_may_be_stopped() {
-        let mut leaving = member(1, Phase::Settled, 2);
+        let mut leaving = progress::tests::member(1, true);
         assert_eq!(state(&leaving), "active");
         leaving.state = MemberState::Leaving;
         assert_eq!(state(&leaving), "leaving, has data");
         leaving.has_data = false;
         assert_eq!(state(&leaving), "left: may be stopped");
-    }
-
-    #[test]
-    fn a_change_names_the_nodes_that_it_waits_for() {
-        let phase = Phase::Copying;
-        let cluster = ClusterDescription {
-            view: View { epoch: 2, phase },
-            moving: 12,
-            members: vec![
-                member(1, phase, 2),
-                member(2, phase, 1),
-                member(3, Phase::WritingBoth, 2),
-            ],
-        };
-        let text = cluster_as_text(&cluster);
-        let expected =
-            "epoch 2: copying, 12 copies of partitions move; it waits for node-2, node-3";
-        assert!(text.contains(expected), "{text}");
     }
 }

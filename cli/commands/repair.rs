@@ -112,7 +112,7 @@ impl Repair {
             tokio::time::sleep(POLL).await;
             // Before the request: the ages in its replies are from a later time.
             waited = began.elapsed();
-            report = Report::ask(target, None, n).await?;
+            report = connection::patiently(async || Report::ask(target, None, n).await).await?;
         }
         Ok(report)
     }

@@ -5,28 +5,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde::{Deserialize, Serialize};
-
-use super::Ring;
+use super::{Progress, Ring};
 use crate::failpoints::{self, PlantedBug};
-use crate::layout::{Lineage, Phase, Turn, View};
+use crate::layout::{Lineage, Phase, View};
+use crate::membership::{Gossip, PHI_DOWN};
 use crate::node::NodeId;
 use crate::store::SliceId;
-
-/// How far a node has come with the changes of the layout.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Progress {
-    /// The view that it has saved.
-    pub view: View,
-    /// The newest epoch whose new slices it has copied.
-    pub copied: u64,
-    /// The newest settled epoch in which it has handed on all records of slices that it does not own.
-    pub handed_on: u64,
-    /// The lineage of its layout.
-    pub lineage: u64,
-    /// The buckets that its layout has.
-    pub buckets: u32,
-}
+use crate::time::Moment;
 
 /// What a node knows of the others.
 #[derive(Clone, Debug, Default)]
@@ -39,17 +24,26 @@ pub struct Reports {
     pub lost: BTreeSet<NodeId>,
 }
 
-impl Progress {
-    /// The turn of the layout that the node has saved.
-    pub fn turn(&self) -> Turn {
-        Turn {
-            epoch: self.view.epoch,
-            buckets: self.buckets,
-        }
-    }
-}
-
 impl Reports {
+    /// What gossip has brought until now.
+    pub fn of(gossip: &Gossip, now: Moment) -> Self {
+        let mut reports = Self::default();
+        for member in gossip.list().iter() {
+            let node = member.node;
+            if gossip.list().is_lost(node) {
+                reports.lost.insert(node);
+                continue;
+            }
+            if gossip.phi(node, now) >= PHI_DOWN {
+                reports.away.insert(node);
+            }
+            let published = member.published.iter();
+            let progress = published.map(|own| (node, own.profile.progress));
+            reports.progress.extend(progress);
+        }
+        reports
+    }
+
     /// Those of the nodes whose layouts descend from no other lineage: epochs of two may have the same number.
     #[must_use]
     pub fn within(mut self, lineage: &Lineage) -> Self {
@@ -103,17 +97,22 @@ impl Ring {
 
     /// The next phase of the open change, once the nodes have done their part in this one.
     pub fn next_phase(&self, reports: &Reports) -> Option<Phase> {
+        let next = self.layout.view().phase.next()?;
+        self.awaited(reports).is_empty().then_some(next)
+    }
+
+    /// The nodes that have not done their part in the phase of the open change.
+    pub fn awaited(&self, reports: &Reports) -> BTreeSet<NodeId> {
         let view = self.layout.view();
-        let next = view.phase.next()?;
-        let is_over = match view.phase {
-            Phase::Announced => self.gaining().all(|node| reports.has_reached(node, view)),
+        let is_behind = |node: &NodeId| !reports.has_reached(*node, view);
+        match view.phase {
+            Phase::Announced => self.gaining().filter(is_behind).collect(),
             // Safe without those that are away: the next phase does not count what they do.
-            Phase::WritingBoth | Phase::ReadingNew => self.are_all_in(view, reports),
-            Phase::Copying => self.have_copied(view, reports),
-            Phase::Closing => self.are_closed(view, reports),
-            Phase::Settled => false,
-        };
-        is_over.then_some(next)
+            Phase::WritingBoth | Phase::ReadingNew => self.up(reports).filter(is_behind).collect(),
+            Phase::Copying => self.copying(view, reports).collect(),
+            Phase::Closing => self.unclosed(view, reports).collect(),
+            Phase::Settled => BTreeSet::new(),
+        }
     }
 
     fn gaining(&self) -> impl Iterator<Item = NodeId> {
@@ -124,24 +123,29 @@ impl Ring {
         gaining.into_iter()
     }
 
-    fn are_all_in(&self, view: View, reports: &Reports) -> bool {
-        let mut members = self.layout.members().iter().map(|member| member.node);
-        members.all(|node| reports.away.contains(&node) || reports.has_reached(node, view))
+    fn up(&self, reports: &Reports) -> impl Iterator<Item = NodeId> {
+        let members = self.layout.members().iter().map(|member| member.node);
+        members.filter(|node| !reports.away.contains(node))
     }
 
-    fn have_copied(&self, view: View, reports: &Reports) -> bool {
-        let has_copied = |node| reports.has_copied(node, view.epoch);
-        failpoints::is_planted(PlantedBug::ReadBeforeTheCopy) || self.gaining().all(has_copied)
+    fn copying(&self, view: View, reports: &Reports) -> impl Iterator<Item = NodeId> {
+        let waits = !failpoints::is_planted(PlantedBug::ReadBeforeTheCopy);
+        self.gaining()
+            .filter(move |node| waits && !reports.has_copied(*node, view.epoch))
     }
 
-    /// Whether no quorum of old owners can count for a read any more. Reads don't ask those that were lost before.
-    fn are_closed(&self, view: View, reports: &Reports) -> bool {
-        let lost = self.layout.lost();
-        self.moves().all(|moved| {
-            let left = moved.from.iter().filter(|node| !lost.contains(node));
-            let left: Vec<NodeId> = left.copied().collect();
-            let reached = left.iter().filter(|node| reports.has_reached(**node, view));
-            left.is_empty() || reached.count() + self.least_r(moved.slice, &left) > left.len()
+    /// The old owners that still count for a read, where they are a quorum. Reads don't ask those that were lost before.
+    fn unclosed(&self, view: View, reports: &Reports) -> impl Iterator<Item = NodeId> {
+        self.moves().flat_map(move |moved| {
+            let mut owners = moved.from;
+            owners.retain(|node| !self.layout.lost().contains(node));
+            let r = self.least_r(moved.slice, &owners);
+            owners.retain(|node| !reports.has_reached(*node, view));
+            if owners.len() >= r {
+                owners
+            } else {
+                Vec::new()
+            }
         })
     }
 }
@@ -152,7 +156,7 @@ mod tests {
 
     use super::*;
     use crate::bucket::Bucket;
-    use crate::layout::{Epoch, Layout, LayoutState, Member};
+    use crate::layout::{Epoch, Layout, LayoutState, Member, Turn};
     use crate::quorum::QuorumKind;
 
     /// Node 4 takes the place of node 1 in one partition of three owners.
@@ -227,6 +231,19 @@ mod tests {
     fn reads_turn_to_the_new_owners_once_these_have_copied() {
         assert_eq!(next(Phase::Copying, &[1, 2, 3, 4], 1), None);
         assert_eq!(next(Phase::Copying, &[4], 2), Some(Phase::ReadingNew));
+    }
+
+    /// An operator might remove a node that is named in vain.
+    #[test]
+    fn a_node_that_is_down_is_awaited_only_where_the_change_needs_it() {
+        let awaited = |phase, reached: &[u64]| {
+            let mut reports = reports(phase, reached, 1);
+            reports.away.insert(NodeId(3));
+            Vec::from_iter(ring(phase).awaited(&reports).iter().map(|node| node.0))
+        };
+        assert_eq!(awaited(Phase::WritingBoth, &[1, 4]), [2]);
+        assert_eq!(awaited(Phase::Copying, &[1, 2, 4]), [4]);
+        assert_eq!(awaited(Phase::Closing, &[1, 4]), [2, 3]);
     }
 
     #[test]

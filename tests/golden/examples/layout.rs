@@ -186,6 +186,8 @@ fn cluster() -> ClusterDescription {
     ClusterDescription {
         view: VIEW,
         moving: 12,
+        waits_for: vec![NodeId(1)],
+        handing_on: vec![NodeId(2)],
         members: vec![member],
     }
 }

@@ -1,0 +1,131 @@
+//! The progress of a change of the layout, and the wait for its end.
+
+use std::time::{Duration, Instant};
+
+use cartwheel::layout::{Phase, View};
+use cartwheel::message::client::ClusterDescription;
+use cartwheel::node::NodeId;
+use cartwheel_client::Client;
+
+use crate::connection::patiently;
+use crate::failure::Failure;
+use crate::output;
+
+/// The time between two looks at a change that is waited for.
+const LOOK_EVERY: Duration = Duration::from_millis(500);
+
+/// The time until the progress of a change that stands still is printed again.
+const REPEAT_EVERY: Duration = Duration::from_secs(10);
+
+/// Waits until an epoch is settled on all nodes that are up, and those of them that have left may be stopped.
+pub async fn settled(client: &Client, epoch: u64) -> Result<(), Failure> {
+    let phase = Phase::Settled;
+    let (end, mut shown, mut since) = (View { epoch, phase }, None, Instant::now());
+    loop {
+        let cluster = patiently(async || Ok(client.cluster(None).await?)).await?;
+        if has_ended(&cluster, end) {
+            output::note(&progress(&cluster));
+            return Ok(());
+        }
+        // Each reply may come from another node, and some are behind.
+        let is_news = cluster.view.epoch >= epoch && Some(cluster.view) > shown;
+        if is_news && cluster.view < end || since.elapsed() >= REPEAT_EVERY {
+            output::note(&progress(&cluster));
+            (shown, since) = (shown.max(Some(cluster.view)), Instant::now());
+        }
+        tokio::time::sleep(LOOK_EVERY).await;
+    }
+}
+
+fn has_ended(cluster: &ClusterDescription, end: View) -> bool {
+    let mut up = cluster.members.iter().filter(|member| member.is_up);
+    cluster.view >= end && up.all(|own| own.view >= end && !cluster.handing_on.contains(&own.node))
+}
+
+/// How far the change is, and what it waits for.
+pub fn progress(cluster: &ClusterDescription) -> String {
+    let (View { epoch, phase }, moving) = (cluster.view, cluster.moving);
+    if phase == Phase::Settled {
+        let handing_on = cluster.handing_on.iter();
+        let notes: String = handing_on.map(|node| has_data(cluster, *node)).collect();
+        return format!("epoch {epoch}, no change under way{notes}");
+    }
+    let awaited: Vec<_> = cluster.waits_for.iter().map(NodeId::to_string).collect();
+    let waits = match awaited.is_empty() {
+        true => String::new(),
+        false => format!("; it waits for {}", awaited.join(", ")),
+    };
+    format!("change to epoch {epoch}: {phase}, {moving} copies of partitions move{waits}")
+}
+
+fn has_data(cluster: &ClusterDescription, node: NodeId) -> String {
+    let mut members = cluster.members.iter();
+    match members.any(|member| member.node == node && member.is_up) {
+        true => format!("; {node} must not be stopped yet"),
+        false => format!("; {node} is down and may have data: start it once more, or remove it"),
+    }
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use cartwheel::membership::MemberState;
+    use cartwheel::message::client::ClusterMember;
+
+    use super::*;
+
+    const END: View = View {
+        epoch: 2,
+        phase: Phase::Settled,
+    };
+
+    pub fn member(node: u64, is_up: bool) -> ClusterMember {
+        ClusterMember {
+            node: NodeId(node),
+            state: MemberState::Active,
+            client: String::new(),
+            bridge: String::new(),
+            zone: String::new(),
+            capacity: 1,
+            is_up,
+            view: END,
+            copied: 2,
+            has_data: true,
+        }
+    }
+
+    /// Node 1 is up, and node 2 is down.
+    fn cluster(handing_on: &[u64]) -> ClusterDescription {
+        ClusterDescription {
+            view: END,
+            moving: 12,
+            waits_for: Vec::new(),
+            handing_on: handing_on.iter().copied().map(NodeId).collect(),
+            members: vec![member(1, true), member(2, false)],
+        }
+    }
+
+    #[test]
+    fn a_change_names_the_nodes_that_it_waits_for() {
+        let mut cluster = cluster(&[]);
+        cluster.view.phase = Phase::Copying;
+        cluster.waits_for = vec![NodeId(2), NodeId(3)];
+        assert_eq!(
+            progress(&cluster),
+            "change to epoch 2: copying, 12 copies of partitions move; it waits for node-2, node-3"
+        );
+    }
+
+    #[test]
+    fn a_node_that_has_left_is_waited_for_while_it_is_up_and_named_while_it_is_down() {
+        assert!(!has_ended(&cluster(&[1]), END));
+        assert!(has_ended(&cluster(&[2]), END));
+        assert!(progress(&cluster(&[2])).contains("node-2 is down and may have data"));
+    }
+
+    #[test]
+    fn a_leave_that_is_only_staged_is_not_waited_for() {
+        let mut cluster = cluster(&[]);
+        cluster.members[0].state = MemberState::Leaving;
+        assert!(has_ended(&cluster, END));
+    }
+}
