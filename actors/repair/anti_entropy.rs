@@ -127,7 +127,10 @@ impl AntiEntropyActor {
     }
 
     fn compare_soon(&mut self, context: &mut Context<Self>) {
-        match self.comparisons.wait() {
+        let wait = self.comparisons.wait();
+        self.parts.takeover.lock().transfer.is_paused = wait.is_none();
+        self.parts.rebuild.transfer.lock().is_paused = wait.is_none();
+        match wait {
             Some(wait) => self.wait(wait, context),
             None => self.step = Step::Paused,
         }

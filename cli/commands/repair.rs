@@ -46,7 +46,7 @@ pub struct Repair {
 enum Change {
     /// Show the comparisons
     Status,
-    /// Begin no comparison until `resume`, or until a node restarts
+    /// Begin no comparison until `resume`, or until a node restarts. Changes of the layout and rebuilds wait, too
     Pause,
     /// Go on
     Resume,

@@ -135,6 +135,7 @@ pub(super) fn waits_for(wait: &TransferWait) -> String {
     match wait {
         TransferWait::Phase => "the other nodes, to follow the change".to_owned(),
         TransferWait::Turn => "its next comparison".to_owned(),
+        TransferWait::Paused => "`cartwheel repair resume`: comparisons are paused".to_owned(),
         TransferWait::Records { from } => format!("records of {from}"),
         TransferWait::Clients => "requests of clients, which go first".to_owned(),
         TransferWait::Retry { from, error } => format!("{from}: {error}"),

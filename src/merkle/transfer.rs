@@ -21,6 +21,8 @@ pub struct Transfer {
     makes_way: bool,
     /// Why old owners could not send all.
     failed: BTreeMap<NodeId, String>,
+    /// Whether an operator has paused the comparisons, of which the copy consists.
+    pub is_paused: bool,
 }
 
 impl Transfer {
@@ -77,6 +79,7 @@ impl Transfer {
         match (self.from, failed.next()) {
             (Some(_), _) if self.makes_way => TransferWait::Clients,
             (Some(from), _) => TransferWait::Records { from },
+            (None, _) if self.is_paused => TransferWait::Paused,
             (None, Some((from, error))) => TransferWait::Retry {
                 from: *from,
                 error: error.clone(),
@@ -129,5 +132,7 @@ mod tests {
         assert_eq!(waits_for(&transfer), TransferWait::Retry { from, error });
         transfer.end(OLD[0], None);
         assert_eq!(waits_for(&transfer), TransferWait::Turn);
+        transfer.is_paused = true;
+        assert_eq!(waits_for(&transfer), TransferWait::Paused);
     }
 }

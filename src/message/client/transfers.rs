@@ -49,6 +49,8 @@ pub enum TransferWait {
     Phase,
     /// The next comparison, which begins soon.
     Turn,
+    /// An operator, who has paused the comparisons.
+    Paused,
     /// The records of an old owner, which are on their way.
     Records {
         /// The old owner.

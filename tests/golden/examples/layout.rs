@@ -71,6 +71,7 @@ fn transfers() -> Vec<Example> {
         request("without fields", Transfers),
         reply("before the copy", TransferWait::Phase),
         reply("between two old owners", TransferWait::Turn),
+        reply("that is paused", TransferWait::Paused),
         reply("that goes on", TransferWait::Records { from }),
         reply("beside many requests", TransferWait::Clients),
         reply("after a failure", TransferWait::Retry { from, error }),
