@@ -207,6 +207,8 @@ impl AntiEntropyActor {
         let view = self.follow();
         self.parts.takeover.lock().exchanged(peer, view, &exchanged);
         self.parts.rebuild.exchanged(peer, &exchanged);
+        let gossip = self.parts.members.current();
+        self.parts.rebuild.note_removed(gossip.list());
         // Under a newer layout this node may own slices of which it does not know yet.
         let knows_all = exchanged.knows_all && exchanged.view <= view;
         if knows_all && self.parts.rebuild.is_due() {

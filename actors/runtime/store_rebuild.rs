@@ -5,6 +5,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use cartwheel::failpoints::{self, PlantedBug};
+use cartwheel::membership::MemberList;
 use cartwheel::merkle::{Exchanged, Rebuild, SliceState, StoreAge, StoreMark, Transfer};
 use cartwheel::message::client::TransferDescription;
 use cartwheel::message::hello::StoreState;
@@ -135,6 +136,12 @@ impl StoreRebuild {
     /// Notes that a peer has connected.
     pub fn heard(&self, peer: NodeId, state: StoreState) {
         self.progress.lock().heard(peer, state);
+    }
+
+    /// Notes the members that are lost for good: a rebuild does not wait for them.
+    pub fn note_removed(&self, list: &MemberList) {
+        let nodes = list.iter().map(|member| member.node);
+        self.progress.lock().removed = nodes.filter(|node| list.is_lost(*node)).collect();
     }
 
     /// Notes the end of an exchange.

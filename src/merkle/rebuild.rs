@@ -26,6 +26,8 @@ pub struct Rebuild {
     peers: BTreeMap<NodeId, bool>,
     /// Those that had nothing to merge when they connected.
     empty: BTreeSet<NodeId>,
+    /// Those that an operator has removed. The layout says so only from the next commit on, which may wait for this store.
+    pub removed: BTreeSet<NodeId>,
     /// By slice, the peers whose records are merged, and whether they could read all of them.
     merged: BTreeMap<SliceId, BTreeMap<NodeId, bool>>,
 }
@@ -49,6 +51,7 @@ impl Rebuild {
             has_lost: false,
             peers: BTreeMap::new(),
             empty: BTreeSet::new(),
+            removed: BTreeSet::new(),
             merged: BTreeMap::new(),
         }
     }
@@ -106,7 +109,8 @@ impl Rebuild {
         let whole =
             others().filter(|owner| merged(owner) == Some(true) && is_new(owner) == Some(false));
         let lost_at_most = w.saturating_sub(1);
-        let all = others().all(|owner| lost.contains(owner) || merged(owner).is_some());
+        let is_lost = |owner| lost.contains(owner) || self.removed.contains(owner);
+        let all = others().all(|owner| is_lost(owner) || merged(owner).is_some());
         if !owners.contains(&self.node) || all || whole.count() + lost_at_most >= owners.len() {
             return SliceState::Complete;
         }

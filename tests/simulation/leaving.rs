@@ -132,6 +132,35 @@ fn a_node_that_is_declared_lost_holds_up_no_change() {
         .assert_clean();
 }
 
+/// No commit is possible during a change, so the layout does not say that node 1 is lost. Node 2 has to be rebuilt without
+/// it, since the new owners need its records.
+#[test]
+fn a_change_ends_though_one_old_owner_is_removed_and_another_is_wiped() {
+    forgetful(1)
+        .named("a change with a removed and a wiped owner")
+        .configure(|config| config.ring.partitions = 8)
+        .client("operator", |cluster| async move {
+            cluster.until(secs(5)).await;
+            let leaves = change(&cluster, 3, 4, MemberState::Leaving);
+            let removes = async {
+                cluster.until(secs(45)).await;
+                let (node, state) = (NodeId(1), MemberState::Removed);
+                let client = cluster.client_of([3], 0).await;
+                let removal = Some(MemberChange { node, state });
+                client.unrecorded().cluster(removal).await
+            };
+            let (left, removed) = tokio::join!(leaves, removes);
+            removed?;
+            left
+        })
+        .at(secs(6), Fault::Crash(vec![1]))
+        .at(secs(6), Fault::Wipe(2))
+        .at(secs(7), Fault::Restart(vec![2]))
+        .at_most(secs(90))
+        .run()
+        .assert_clean();
+}
+
 /// Node 5 is down for good. The room for hints is limited, and a node with hints looks for no other records to hand on.
 #[test]
 fn hints_for_a_dead_node_that_has_left_go() {
