@@ -47,10 +47,8 @@ impl HintStoreParts {
                 continue;
             }
             match self.hand_on_all(&mut CopyPace::patient()).await {
-                Ok(Delivered { tried, delivered }) => {
-                    if tried > 0 {
-                        tracing::info!(tried, delivered, "handed records on to their owners");
-                    }
+                Ok(all @ Delivered { tried, delivered }) => {
+                    log(all);
                     done = (tried == delivered).then_some(view);
                     *self.handed_on.lock() = if tried == 0 { view.epoch } else { 0 };
                 }
@@ -110,7 +108,10 @@ impl HintStoreParts {
             let clock = common_clock(slice, ring.placement(slice).owners(), &clocks);
             let view = ring.layout().view();
             let known = clock.map(Arc::new).map(|clock| Known { view, clock });
-            all += self.hand_on(slice, known, pace).await?;
+            all += self
+                .hand_on(slice, known, pace)
+                .await
+                .unwrap_or_else(unread);
         }
         Ok(all)
     }
@@ -128,16 +129,16 @@ impl HintStoreParts {
         let mut strays = Vec::new();
         for (root, sum) in roots.iter().zip(sums(&self.shards, &roots).await?) {
             let is_empty = was_clean && sum == Some(Sum::EMPTY);
-            if !is_empty
-                && !self
-                    .keys_from(root.slice, Bytes::new(), 1)
-                    .await?
-                    .is_empty()
-            {
+            if !is_empty && self.may_have_records(root.slice).await {
                 strays.push(root.slice);
             }
         }
         Ok(strays)
+    }
+
+    async fn may_have_records(&self, slice: SliceId) -> bool {
+        let first = self.keys_from(slice, Bytes::new(), 1).await;
+        !first.is_ok_and(|first| first.is_empty())
     }
 
     /// What the other nodes have processed of their slices. One that does not reply proves nothing.
@@ -212,6 +213,24 @@ impl HintStoreParts {
         let handed_on = join_all(hand_offs).await;
         let delivered = handed_on.into_iter().map(u32::from).sum();
         Delivered { tried, delivered }
+    }
+}
+
+/// A slice that can't be read counts as a record that is left, and holds up no other slice.
+fn unread(error: RequestError) -> Delivered {
+    tracing::warn!(%error, "could not read records to hand on");
+    Delivered {
+        tried: 1,
+        delivered: 0,
+    }
+}
+
+fn log(Delivered { tried, delivered }: Delivered) {
+    if delivered < tried {
+        let advice = "if that lasts while all members are up, these records are damaged: stop this node and remove it, or give it an empty disk";
+        tracing::warn!(tried, delivered, advice, "some records were not handed on");
+    } else if tried > 0 {
+        tracing::info!(delivered, "handed records on to their owners");
     }
 }
 

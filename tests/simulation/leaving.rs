@@ -7,7 +7,9 @@ use cartwheel::message::client::MemberChange;
 use cartwheel::node::NodeId;
 use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, links, millis, secs};
 
-use crate::cases::keys::{of_the_first_three, two_of_the_first_three};
+use crate::cases::keys::{
+    in_two_partitions_of_the_first_three, of_the_first_three, two_of_the_first_three,
+};
 
 const NODES: u64 = 5;
 
@@ -187,6 +189,38 @@ fn hints_for_a_dead_node_that_has_left_go() {
         })
         .at(secs(10), Fault::Crash(vec![5]))
         .at(secs(70), Fault::Restart(vec![5]))
+        .run()
+        .assert_clean();
+}
+
+/// Node 3 has acknowledged a write alone, and can't read an earlier slice. A disk that fails is a usual reason to leave.
+#[test]
+fn a_node_that_has_left_hands_on_the_slices_behind_a_damaged_one() {
+    let away = links(&[3], &[1, 2, 4, 5]);
+    let [damaged, lone] = in_two_partitions_of_the_first_three(NODES);
+    let (node, key, times) = (3, damaged.as_str().into(), u32::MAX);
+    forgetful(1)
+        .named("a leaving node with a damaged slice")
+        .client("alice", move |cluster| {
+            let (damaged, lone) = (damaged.clone(), lone.clone());
+            async move {
+                let third = cluster.client_of([3], 4).await.bucket();
+                third.put(&damaged, "eggs").await?;
+                cluster.until(secs(4)).await;
+                third.put(&lone, "milk").w(1).await?;
+                cluster.until(secs(12)).await;
+                change(&cluster, 1, 3, MemberState::Leaving).await?;
+                cluster.until(secs(90)).await;
+                let found = cluster.client_of([1], 4).await.bucket().get(&lone).await?;
+                Ok(found
+                    .value()
+                    .map(drop)
+                    .ok_or("the write was not handed on")?)
+            }
+        })
+        .at(millis(3_950), Fault::Cut(away.clone()))
+        .at(secs(10), Fault::Unreadable { node, key, times })
+        .at(secs(60), Fault::Mend(away))
         .run()
         .assert_clean();
 }

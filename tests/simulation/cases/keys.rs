@@ -9,6 +9,7 @@ use cartwheel::layout::{Layout, Member};
 use cartwheel::membership::{self, MemberList, MemberState};
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
+use cartwheel::store::SliceId;
 
 /// The logarithm of the number of partitions, as a node has it by default.
 const PARTITION_BITS: u8 = 8;
@@ -52,6 +53,15 @@ pub fn that_node_4_takes_over(nodes: u64, bucket: &Bucket, count: usize) -> Vec<
 
 /// Two keys of one slice that the nodes 1, 2 and 3 own.
 pub fn two_of_the_first_three(nodes: u64) -> [String; 2] {
+    two(nodes, SliceId::eq)
+}
+
+/// Two keys that the nodes 1, 2 and 3 own; the slice of the second is stored behind that of the first.
+pub fn in_two_partitions_of_the_first_three(nodes: u64) -> [String; 2] {
+    two(nodes, SliceId::lt)
+}
+
+fn two(nodes: u64, are_related: impl Fn(&SliceId, &SliceId) -> bool) -> [String; 2] {
     let member = |node| Member {
         node: NodeId(node),
         client: String::new(),
@@ -67,6 +77,6 @@ pub fn two_of_the_first_three(nodes: u64) -> [String; 2] {
         (target.owners() == owners).then(|| (key, target.stored.slice()))
     });
     let (first, slice) = fits.next().expect("there are keys without an end");
-    let second = fits.find(|(_, other)| *other == slice);
+    let second = fits.find(|(_, other)| are_related(&slice, other));
     [first, second.expect("there are keys without an end").0]
 }
