@@ -1,6 +1,6 @@
 //! One numbered layout, as nodes agree on it and store it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -123,13 +123,22 @@ impl Epoch {
 
     /// Each partition's owners, and behind them all other members: its fallbacks.
     pub(super) fn preference_lists(&self) -> Vec<PreferenceList> {
-        let lists = (0..).zip(&self.owners);
+        let (lists, zones) = ((0..).zip(&self.owners), self.zones());
         let list = |(partition, owners): (u64, &Vec<NodeId>)| {
             let mut list = owners.clone();
             list.extend(self.fallbacks(partition, owners));
+            spread(&mut list, owners.len(), &zones);
             list.into()
         };
         lists.map(list).collect()
+    }
+
+    /// The zone of each member; nothing if all are in one.
+    fn zones(&self) -> BTreeMap<NodeId, &str> {
+        let zones = self.candidates.iter().map(|own| (own.node, &*own.zone));
+        let differs = |pair: &[Candidate]| pair[0].zone != pair[1].zone;
+        let are_several = self.candidates.windows(2).any(differs);
+        zones.filter(|_| are_several).collect()
     }
 
     /// The members that own nothing of a partition, by the hash of both: if one goes, the order of the others stays
@@ -158,6 +167,24 @@ impl Value for Epoch {
     fn replaces(&self, accepted: &Self) -> bool {
         self.lineage.generation() == accepted.lineage.generation()
     }
+}
+
+/// Puts those fallbacks first whose zone has the fewest nodes before them. So a write keeps its zones while an owner is
+/// down, and so does a later bucket with more owners.
+fn spread(list: &mut [NodeId], owners: usize, zones: &BTreeMap<NodeId, &str>) {
+    if zones.is_empty() {
+        return;
+    }
+    let mut counts = BTreeMap::<_, usize>::new();
+    let mut ranked = Vec::with_capacity(list.len());
+    for node in &*list {
+        let count = counts.entry(zones.get(node)).or_default();
+        *count += 1;
+        ranked.push((*count, *node));
+    }
+    ranked[owners..].sort_by_key(|(rank, _)| *rank);
+    let places = list.iter_mut().zip(ranked);
+    places.for_each(|(place, (_, node))| *place = node);
 }
 
 fn rotated(members: &[Member], by: usize) -> Vec<NodeId> {

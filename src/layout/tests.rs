@@ -46,6 +46,26 @@ fn every_preference_list_names_every_member_once() {
 }
 
 #[test]
+fn fallbacks_in_zones_without_an_owner_come_first() {
+    let zone = |node: NodeId| node.0 % 4;
+    let mut state = layout(12).state;
+    let candidate = |member: &Member| claim::Candidate {
+        node: member.node,
+        capacity: 1,
+        zone: zone(member.node).to_string(),
+    };
+    state.epoch.candidates = state.epoch.members.iter().map(candidate).collect();
+    let owners = state.epoch.owners.iter_mut();
+    owners.for_each(|owners| owners.truncate(2));
+    for list in Layout::new(state).preference_lists() {
+        for four in list.chunks(4) {
+            let zones = BTreeSet::from_iter(four.iter().copied().map(zone));
+            assert_eq!(zones.len(), 4, "{list:?}");
+        }
+    }
+}
+
+#[test]
 fn shares_differ_by_one_partition_at_most() {
     let layout = layout(5);
     let shares = (1..=5).map(|node| {
