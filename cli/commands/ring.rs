@@ -47,11 +47,12 @@ impl Ring {
                 Ok(output::show(format, &place, place_as_text)?)
             }
             _ => {
-                let ring = connection::block_on(async {
+                let (ring, buckets) = connection::block_on(async {
                     let client = target.connect().await?;
-                    Ok(client.ring().await?)
+                    Ok((client.ring().await?, client.buckets().await?))
                 })?;
-                Ok(output::show(format, &ring, ring_as_text)?)
+                let n = buckets.iter().map(|bucket| bucket.n).max().unwrap_or(1);
+                Ok(output::show(format, &ring, |ring| ring_as_text(ring, n))?)
             }
         }
     }
@@ -94,8 +95,8 @@ fn place_as_text(place: &Place) -> String {
     )
 }
 
-fn ring_as_text(ring: &RingDescription) -> String {
-    let shares = Shares::of(&ring.owners);
+fn ring_as_text(ring: &RingDescription, n: u8) -> String {
+    let shares = Shares::of(&ring.owners, n);
     let mut table = output::table(&["node", "clients", "nodes", "partitions", "first owner of"]);
     for member in &ring.members {
         table.add_row([
@@ -119,13 +120,14 @@ struct Shares {
 }
 
 impl Shares {
-    fn of(owners: &[Vec<NodeId>]) -> Self {
+    /// The first n nodes of a list are owners, and the others fallbacks.
+    fn of(owners: &[Vec<NodeId>], n: u8) -> Self {
         let mut shares = Self {
             owned: BTreeMap::new(),
             first: BTreeMap::new(),
         };
         for list in owners {
-            for node in list {
+            for node in list.iter().take(n.into()) {
                 *shares.owned.entry(*node).or_default() += 1;
             }
             if let Some(node) = list.first() {
@@ -151,7 +153,7 @@ mod tests {
     #[test]
     fn shares_count_each_partition_for_each_of_its_owners() {
         let [a, b, c] = [1, 2, 3].map(NodeId);
-        let shares = Shares::of(&[vec![a, b], vec![b, a], vec![a, c]]);
+        let shares = Shares::of(&[vec![a, b, c], vec![b, a, c], vec![a, c, b]], 2);
         assert_eq!([a, b, c].map(|node| shares.owned(node)), [3, 2, 1]);
         assert_eq!([a, b, c].map(|node| shares.first(node)), [2, 1, 0]);
     }
