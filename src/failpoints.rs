@@ -183,11 +183,15 @@ pub enum PlantedBug {
     RebuildWithoutTheQueued = 85,
     /// A new store whose records are only queued tells its peers that it is empty.
     CallTheQueuedEmpty = 86,
+    /// A rebuild waits for an owner that an operator has removed.
+    WaitForTheRemoved = 87,
+    /// A former owner hands on no slice behind one that it can't read.
+    StopAtTheDamaged = 88,
 }
 
 impl PlantedBug {
     /// Every bug with its name.
-    pub const ALL: [(&'static str, Self); 86] = [
+    pub const ALL: [(&'static str, Self); 88] = [
         ("acknowledge-before-write", Self::AcknowledgeBeforeWrite),
         ("skip-the-overlay", Self::SkipTheOverlay),
         ("reuse-an-origin", Self::ReuseAnOrigin),
@@ -280,6 +284,8 @@ impl PlantedBug {
         ("name-no-unsynced-id", Self::NameNoUnsyncedId),
         ("rebuild-without-the-queued", Self::RebuildWithoutTheQueued),
         ("call-the-queued-empty", Self::CallTheQueuedEmpty),
+        ("wait-for-the-removed", Self::WaitForTheRemoved),
+        ("stop-at-the-damaged", Self::StopAtTheDamaged),
     ];
 
     /// The bug with this name.

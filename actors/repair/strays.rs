@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel::coordination::Known;
+use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::handoff::{CopyPace, CopyStep, Delivered, DeliveryPace};
 use cartwheel::layout::{Phase, View};
 use cartwheel::limits::RANGE_BYTES_MAX;
@@ -108,10 +109,12 @@ impl HintStoreParts {
             let clock = common_clock(slice, ring.placement(slice).owners(), &clocks);
             let view = ring.layout().view();
             let known = clock.map(Arc::new).map(|clock| Known { view, clock });
-            all += self
-                .hand_on(slice, known, pace)
-                .await
-                .unwrap_or_else(unread);
+            all += match self.hand_on(slice, known, pace).await {
+                Err(error) if failpoints::is_planted(PlantedBug::StopAtTheDamaged) => {
+                    return Err(error);
+                }
+                handed_on => handed_on.unwrap_or_else(unread),
+            };
         }
         Ok(all)
     }

@@ -140,6 +140,9 @@ impl StoreRebuild {
 
     /// Notes the members that are lost for good: a rebuild does not wait for them.
     pub fn note_removed(&self, list: &MemberList) {
+        if failpoints::is_planted(PlantedBug::WaitForTheRemoved) {
+            return;
+        }
         let nodes = list.iter().map(|member| member.node);
         self.progress.lock().removed = nodes.filter(|node| list.is_lost(*node)).collect();
     }

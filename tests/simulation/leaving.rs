@@ -1,17 +1,12 @@
 //! Nodes that leave while they are cut off or down.
 
 use cartwheel::bucket::Bucket;
-use cartwheel::layout::Phase;
 use cartwheel::membership::MemberState;
-use cartwheel::message::client::MemberChange;
 use cartwheel::node::NodeId;
-use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, links, millis, secs};
+use cartwheel_simulation::{Fault, Simulation, links, millis, secs};
 
-use crate::cases::keys::{
-    in_two_partitions_of_the_first_three, of_the_first_three, two_of_the_first_three,
-};
-
-const NODES: u64 = 5;
+use crate::cases::keys::{of_the_first_three, two_of_the_first_three};
+use crate::cases::leaving::{self, NODES, change};
 
 /// Deletes are forgotten, and origins closed, as soon as they may be.
 fn forgetful(seed: u64) -> Simulation {
@@ -22,22 +17,6 @@ fn forgetful(seed: u64) -> Simulation {
             config.repair.write_life_ms = 3_000;
         })
         .at_most(secs(200))
-}
-
-/// Changes the state of a node through another one, and waits until the change of the layout is settled there.
-async fn change(cluster: &Cluster, through: u64, node: u64, state: MemberState) -> ClientResult {
-    let client = cluster.client_of([through], 0).await;
-    let client = client.unrecorded();
-    let node = NodeId(node);
-    client.cluster(Some(MemberChange { node, state })).await?;
-    let epoch = client.commit_layout().await?.epoch;
-    loop {
-        let view = client.cluster(None).await?.view;
-        if view.epoch == epoch && view.phase == Phase::Settled {
-            return Ok(());
-        }
-        cluster.sleep(millis(500)).await;
-    }
 }
 
 /// Node 1 has the first attempt of a write, which was then repeated and deleted.
@@ -134,35 +113,6 @@ fn a_node_that_is_declared_lost_holds_up_no_change() {
         .assert_clean();
 }
 
-/// No commit is possible during a change, so the layout does not say that node 1 is lost. Node 2 has to be rebuilt without
-/// it, since the new owners need its records.
-#[test]
-fn a_change_ends_though_one_old_owner_is_removed_and_another_is_wiped() {
-    forgetful(1)
-        .named("a change with a removed and a wiped owner")
-        .configure(|config| config.ring.partitions = 8)
-        .client("operator", |cluster| async move {
-            cluster.until(secs(5)).await;
-            let leaves = change(&cluster, 3, 4, MemberState::Leaving);
-            let removes = async {
-                cluster.until(secs(45)).await;
-                let (node, state) = (NodeId(1), MemberState::Removed);
-                let client = cluster.client_of([3], 0).await;
-                let removal = Some(MemberChange { node, state });
-                client.unrecorded().cluster(removal).await
-            };
-            let (left, removed) = tokio::join!(leaves, removes);
-            removed?;
-            left
-        })
-        .at(secs(6), Fault::Crash(vec![1]))
-        .at(secs(6), Fault::Wipe(2))
-        .at(secs(7), Fault::Restart(vec![2]))
-        .at_most(secs(90))
-        .run()
-        .assert_clean();
-}
-
 /// Node 5 is down for good. The room for hints is limited, and a node with hints looks for no other records to hand on.
 #[test]
 fn hints_for_a_dead_node_that_has_left_go() {
@@ -189,38 +139,6 @@ fn hints_for_a_dead_node_that_has_left_go() {
         })
         .at(secs(10), Fault::Crash(vec![5]))
         .at(secs(70), Fault::Restart(vec![5]))
-        .run()
-        .assert_clean();
-}
-
-/// Node 3 has acknowledged a write alone, and can't read an earlier slice. A disk that fails is a usual reason to leave.
-#[test]
-fn a_node_that_has_left_hands_on_the_slices_behind_a_damaged_one() {
-    let away = links(&[3], &[1, 2, 4, 5]);
-    let [damaged, lone] = in_two_partitions_of_the_first_three(NODES);
-    let (node, key, times) = (3, damaged.as_str().into(), u32::MAX);
-    forgetful(1)
-        .named("a leaving node with a damaged slice")
-        .client("alice", move |cluster| {
-            let (damaged, lone) = (damaged.clone(), lone.clone());
-            async move {
-                let third = cluster.client_of([3], 4).await.bucket();
-                third.put(&damaged, "eggs").await?;
-                cluster.until(secs(4)).await;
-                third.put(&lone, "milk").w(1).await?;
-                cluster.until(secs(12)).await;
-                change(&cluster, 1, 3, MemberState::Leaving).await?;
-                cluster.until(secs(90)).await;
-                let found = cluster.client_of([1], 4).await.bucket().get(&lone).await?;
-                Ok(found
-                    .value()
-                    .map(drop)
-                    .ok_or("the write was not handed on")?)
-            }
-        })
-        .at(millis(3_950), Fault::Cut(away.clone()))
-        .at(secs(10), Fault::Unreadable { node, key, times })
-        .at(secs(60), Fault::Mend(away))
         .run()
         .assert_clean();
 }
@@ -254,4 +172,16 @@ fn a_node_that_leaves_may_be_stopped_once_it_has_handed_its_data_on() {
         .at_most(secs(60))
         .run()
         .assert_clean();
+}
+
+#[test]
+fn a_change_ends_though_one_old_owner_is_removed_and_another_is_wiped() {
+    leaving::beside_a_removed_and_a_wiped_owner(1)
+        .run()
+        .assert_clean();
+}
+
+#[test]
+fn a_node_that_has_left_hands_on_the_slices_behind_a_damaged_one() {
+    leaving::with_a_damaged_slice(1).run().assert_clean();
 }

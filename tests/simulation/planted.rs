@@ -24,7 +24,15 @@ enum Shown {
 use Shown::{By, In};
 
 /// Each bug, and what shows it soonest.
-const BUGS: [(PlantedBug, Shown); 86] = [
+const BUGS: [(PlantedBug, Shown); 88] = [
+    (
+        PlantedBug::WaitForTheRemoved,
+        In(cases::leaving::beside_a_removed_and_a_wiped_owner),
+    ),
+    (
+        PlantedBug::StopAtTheDamaged,
+        In(cases::leaving::with_a_damaged_slice),
+    ),
     (
         PlantedBug::CallTheQueuedEmpty,
         In(cases::lost_stores::that_count_for_the_first_write),

@@ -16,6 +16,7 @@ pub mod keys;
 pub mod last_writers;
 pub mod late_answers;
 pub mod layouts;
+pub mod leaving;
 pub mod listings;
 pub mod lost_majorities;
 pub mod lost_stores;

@@ -1,0 +1,92 @@
+//! Nodes that leave while disks fail.
+
+use cartwheel::layout::Phase;
+use cartwheel::membership::MemberState;
+use cartwheel::message::client::MemberChange;
+use cartwheel::node::NodeId;
+use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, links, millis, secs};
+
+use super::keys::in_two_partitions_of_the_first_three;
+
+pub const NODES: u64 = 5;
+
+/// Changes the state of a node through another one, and waits until the change of the layout is settled there.
+pub async fn change(
+    cluster: &Cluster,
+    through: u64,
+    node: u64,
+    state: MemberState,
+) -> ClientResult {
+    let client = cluster.client_of([through], 0).await;
+    let client = client.unrecorded();
+    let node = NodeId(node);
+    client.cluster(Some(MemberChange { node, state })).await?;
+    let epoch = client.commit_layout().await?.epoch;
+    loop {
+        let view = client.cluster(None).await?.view;
+        if view.epoch == epoch && view.phase == Phase::Settled {
+            return Ok(());
+        }
+        cluster.sleep(millis(500)).await;
+    }
+}
+
+/// No commit is possible during a change, so the layout does not say that node 1 is lost. Node 2 has to be rebuilt without
+/// it, since the new owners need its records.
+pub fn beside_a_removed_and_a_wiped_owner(seed: u64) -> Simulation {
+    Simulation::from_seed(seed)
+        .nodes(NODES)
+        .named("a change with a removed and a wiped owner")
+        .configure(|config| config.ring.partitions = 8)
+        .client("operator", |cluster| async move {
+            cluster.until(secs(5)).await;
+            let leaves = change(&cluster, 4, 3, MemberState::Leaving);
+            let removes = async {
+                cluster.until(secs(45)).await;
+                let (node, state) = (NodeId(1), MemberState::Removed);
+                let client = cluster.client_of([4], 0).await;
+                let removal = Some(MemberChange { node, state });
+                client.unrecorded().cluster(removal).await
+            };
+            let (left, removed) = tokio::join!(leaves, removes);
+            removed?;
+            left
+        })
+        .at(secs(6), Fault::Crash(vec![1]))
+        .at(secs(6), Fault::Wipe(2))
+        .at(secs(7), Fault::Restart(vec![2]))
+        .at_most(secs(90))
+}
+
+/// Node 3 has acknowledged a write alone, and can't read an earlier slice. A disk that fails is a usual reason to leave.
+pub fn with_a_damaged_slice(seed: u64) -> Simulation {
+    let away = links(&[3], &[1, 2, 4, 5]);
+    let [damaged, lone] = in_two_partitions_of_the_first_three(NODES);
+    let (node, key, times) = (3, damaged.as_str().into(), u32::MAX);
+    Simulation::from_seed(seed)
+        .nodes(NODES)
+        .named("a leaving node with a damaged slice")
+        .configure(super::without_repair)
+        .client("alice", move |cluster| {
+            let (damaged, lone) = (damaged.clone(), lone.clone());
+            async move {
+                let third = cluster.client_of([3], 4).await.bucket();
+                third.put(&damaged, "eggs").await?;
+                cluster.until(secs(4)).await;
+                third.put(&lone, "milk").w(1).await?;
+                cluster.until(secs(12)).await;
+                change(&cluster, 1, 3, MemberState::Leaving).await?;
+                cluster.until(secs(90)).await;
+                let found = cluster.client_of([1], 4).await.bucket().get(&lone).await?;
+                Ok(found
+                    .value()
+                    .map(drop)
+                    .ok_or("the write was not handed on")?)
+            }
+        })
+        .at(millis(3_950), Fault::Cut(away.clone()))
+        .at(secs(55), Fault::Unreadable { node, key, times })
+        .at(secs(60), Fault::Mend(away))
+        .at(secs(95), Fault::Readable)
+        .at_most(secs(200))
+}
