@@ -230,8 +230,13 @@ fn unread(error: RequestError) -> Delivered {
 
 fn log(Delivered { tried, delivered }: Delivered) {
     if delivered < tried {
-        let advice = "if that lasts while all members are up, these records are damaged: stop this node and remove it, or give it an empty disk";
-        tracing::warn!(tried, delivered, advice, "some records were not handed on");
+        let cause = "an owner has not taken them, or they can't be read";
+        tracing::warn!(
+            tried,
+            delivered,
+            cause,
+            "records are left: keep this node running"
+        );
     } else if tried > 0 {
         tracing::info!(delivered, "handed records on to their owners");
     }

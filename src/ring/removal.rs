@@ -69,7 +69,7 @@ impl Ring {
         }
     }
 
-    /// By n, the slices of which a node has the last copy. Owners that still copy a slice don't count.
+    /// By n, the slices of which a node has the last copy. The new owners of an open change don't count before they have copied it.
     fn last_copies(&self, list: &MemberList, node: NodeId) -> BTreeMap<u8, usize> {
         let mut last = BTreeMap::new();
         for slice in self.slices() {
