@@ -1,4 +1,4 @@
-//! Two of three nodes of a local cluster are lost for good, and the third goes on.
+//! Nodes of a local cluster are lost for good, and the others go on.
 
 use std::time::Duration;
 
@@ -66,4 +66,37 @@ async fn the_last_node_is_left_without_those_that_were_lost() {
     );
     interrupt(&again.process).await;
     assert_eq!(again.ended().await, Some(0));
+}
+
+#[tokio::test]
+async fn a_node_with_last_copies_is_removed_only_by_a_flag_that_names_the_loss() {
+    let place = directory();
+    let (data, port) = (place.path().join("cluster"), ports::block(4));
+    let quick = ["--nodes", "4", "--set", "gossip.round_ms=100"];
+    let dev = Dev::start_with(&data, port, &quick).await;
+    let endpoint = format!("127.0.0.1:{port}");
+    let on = ["--endpoint", &endpoint];
+    let words = |words: &[&'static str]| [words, &on].concat();
+    run(&words(&["bucket", "create", "once", "--n", "1"]))
+        .await
+        .ok();
+    let (process_ids, remove) = (dev.process_ids(), words(&["cluster", "remove", "4"]));
+    let last = process_ids[3].to_string();
+    let killed = Command::new("kill").args(["-9", &last]).status().await;
+    assert!(killed.unwrap().success());
+
+    let refused = run_once_down(&remove).await.failed(3);
+    let loss = "node-4 has the last copy of 64 of 256 partitions in buckets with n = 1";
+    assert!(refused.contains(loss), "{refused}");
+    run_once_down(&[&remove[..], &["--accept-data-loss"]].concat())
+        .await
+        .ok();
+    let plan = run(&words(&["cluster", "plan"])).await.ok();
+    assert!(
+        plan.contains("64 of 256 partitions have no copy left"),
+        "{plan}"
+    );
+    interrupt(&dev.process).await;
+    assert_eq!(dev.ended().await, Some(0));
+    wait_until_gone(&process_ids).await;
 }
