@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::process::Command;
 
 use crate::cluster::Cluster;
+use crate::lost_disk::marked;
 use crate::writer::{Writing, assert_all_found};
 
 /// Writes at each stage.
@@ -38,6 +39,8 @@ async fn every_acknowledged_write_is_found_after_a_sync_has_failed() {
     ];
     cluster.start_node_behind(2, &fence.map(str::to_owned), &data);
     cluster.all_serve().await;
+    // Stores that are still new refuse reads when one of them returns, until they have merged its records.
+    marked(&cluster).await;
     let writing = Writing::start(&cluster.client().await, 2);
     cluster.ends(2).await;
     let logged = cluster.logged(2);

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use cartwheel_client::Client;
 
 use crate::cluster::Cluster;
+use crate::lost_disk::marked;
 use crate::writer::{Writing, assert_all_found};
 
 /// Enough for writes to be at every stage, whichever moment the kill meets.
@@ -19,6 +20,7 @@ const HINTS_PAUSE: Duration = Duration::from_millis(2500);
 #[tokio::test]
 async fn every_acknowledged_write_is_found_after_one_node_was_killed_and_started_again() {
     let mut cluster = Cluster::start().await;
+    marked(&cluster).await;
     let writing = Writing::start(&cluster.client().await, 2);
     writing.acknowledged_more(BETWEEN).await;
     cluster.kill(2).await;
@@ -72,6 +74,7 @@ async fn missed_records_arrive(holders: &[Client], count: u64) {
 #[tokio::test]
 async fn a_node_that_was_killed_still_has_all_that_it_acknowledged() {
     let mut cluster = Cluster::start().await;
+    marked(&cluster).await;
     let writing = Writing::start(&cluster.client().await, 3);
     writing.acknowledged_more(BETWEEN).await;
     cluster.kill(2).await;
@@ -86,6 +89,7 @@ async fn a_node_that_was_killed_still_has_all_that_it_acknowledged() {
 #[tokio::test]
 async fn every_acknowledged_write_is_found_after_two_nodes_and_then_all_were_killed_at_once() {
     let mut cluster = Cluster::start().await;
+    marked(&cluster).await;
     let writing = Writing::start(&cluster.client().await, 2);
     writing.acknowledged_more(BETWEEN).await;
     cluster.kill(1).await;

@@ -85,7 +85,7 @@ async fn no_read_misses_a_write(mut cluster: Cluster, lose: impl FnOnce(&Path)) 
 }
 
 /// Waits until each node replies to reads of all that it owns, and has compared its data with all others.
-async fn marked(cluster: &Cluster) {
+pub async fn marked(cluster: &Cluster) {
     let began = Instant::now();
     for node in 1..=3 {
         let client = cluster.client_of(node).await;
