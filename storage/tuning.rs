@@ -44,7 +44,7 @@ fn memtable_bytes(family: Family, objects: usize) -> usize {
 /// as often, for an eighth more of the time that it takes to write one. Reads pass these tables by their filters.
 const WAITING_TABLES: i32 = 8;
 
-/// A merge holds a pack from each of these tables in memory.
+/// Fewer than for records: a compaction holds a pack from each waiting table in memory.
 const WAITING_PACK_TABLES: i32 = 4;
 
 /// The waiting tables from which writes slow down, and stop. A restart adds up to sixteen small ones.
