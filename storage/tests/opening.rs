@@ -294,6 +294,29 @@ fn open(path: &Path, change: impl FnOnce(&mut OpenOptions)) -> Result<RocksStore
     RocksStore::open(options)
 }
 
+/// RocksDB 11.8.1 drops them in silence: `findings/rocksdb-without-its-merge-operator-drops-the-log.sh`.
+#[test]
+fn writes_that_a_tool_without_the_merge_operator_has_dropped_are_noticed() {
+    let directory = TempDir::new().unwrap();
+    let store = open(directory.path(), |_| {}).unwrap();
+    let mut batch = Batch::new();
+    batch.put(Family::Objects, Bytes::from("key"), Bytes::from("record"));
+    batch.put(Family::Trees, Bytes::from("leaf"), Bytes::from("sum"));
+    store.submit(Submission {
+        shard: ShardId(0),
+        ticket: Ticket(1),
+        batch,
+        durability: Durability::Synced,
+    });
+    drop(store);
+    edit(directory.path(), |_| {});
+    let refused = open(directory.path(), |_| {}).err();
+    assert!(
+        matches!(refused, Some(OpenError::LostSynced { .. })),
+        "{refused:?}"
+    );
+}
+
 /// Changes the database behind the store's back.
 fn edit(path: &Path, change: impl FnOnce(&mut DB)) {
     let families = FAMILIES.map(Family::name);
