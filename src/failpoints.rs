@@ -187,11 +187,13 @@ pub enum PlantedBug {
     WaitForTheRemoved = 87,
     /// A former owner hands on no slice behind one that it can't read.
     StopAtTheDamaged = 88,
+    /// The context of a put covers the obsolete dots of other clients, without what their writes have replaced.
+    CoverTheWritesOfOthers = 89,
 }
 
 impl PlantedBug {
     /// Every bug with its name.
-    pub const ALL: [(&'static str, Self); 88] = [
+    pub const ALL: [(&'static str, Self); 89] = [
         ("acknowledge-before-write", Self::AcknowledgeBeforeWrite),
         ("skip-the-overlay", Self::SkipTheOverlay),
         ("reuse-an-origin", Self::ReuseAnOrigin),
@@ -286,6 +288,7 @@ impl PlantedBug {
         ("call-the-queued-empty", Self::CallTheQueuedEmpty),
         ("wait-for-the-removed", Self::WaitForTheRemoved),
         ("stop-at-the-damaged", Self::StopAtTheDamaged),
+        ("cover-the-writes-of-others", Self::CoverTheWritesOfOthers),
     ];
 
     /// The bug with this name.

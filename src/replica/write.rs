@@ -86,10 +86,12 @@ pub(super) fn apply(
     let deletes_siblings = write.value.is_none() && rule != ConflictRule::Lww;
     let mints = !(deletes_siblings && failpoints::is_planted(PlantedBug::MintNoDotForADelete));
     let dot = mints.then(mint);
+    let mut seen = write.context.clone();
     if let Some(dot) = dot {
+        close_gap(&mut seen.history, &record, dot);
         add_version(&mut record, write, rule, dot, stamp);
     }
-    let context = answered_context(&record, write.context.clone(), write, dot, stamp);
+    let context = answered_context(&record, seen, write, dot, stamp);
     Ok(Written {
         record,
         dot,
@@ -245,7 +247,6 @@ fn answered_context(
     } else {
         let attempts = own.into_iter().flat_map(Version::dots);
         attempts.chain(dot).for_each(|dot| history.insert(dot));
-        fold_obsolete(&mut history, record);
     }
     // A delete leaves no version that another attempt could bring back.
     let repeated = write.repeated && write.value.is_some();
@@ -259,19 +260,18 @@ fn answered_context(
     }
 }
 
-/// Covers the obsolete dots of each origin whose live versions are all in the history.
+/// Covers the counters up to a new dot if the client has seen every earlier dot of its origin on this key: the others went
+/// to other keys. So the context of a client that writes without reading does not grow.
 ///
-/// Without this, the context of a client that writes again and again without reading would grow by one
-/// dot each time. No value is lost: a known dot that is not live was covered by a context before.
-fn fold_obsolete(history: &mut History, record: &Record) {
-    let singles: Vec<Dot> = history.dots().collect();
-    for Dot { origin, .. } in singles {
-        let up_to = record.history().up_to(origin);
-        let of_origin = |dot: &Dot| dot.origin == origin && dot.counter <= up_to;
-        let mut live = record.dots().filter(of_origin);
-        if live.all(|dot| history.contains(dot)) {
-            history.cover(origin, up_to);
-        }
+/// The dot of another client's write stays out even if it is obsolete: the context would carry it to replicas that still
+/// have what that write has replaced, and a read there would take the dot for proof of the write (decision 2).
+fn close_gap(seen: &mut History, record: &Record, Dot { origin, counter }: Dot) {
+    let has_seen_all = match failpoints::is_planted(PlantedBug::CoverTheWritesOfOthers) {
+        true => record.dots().all(|dot| dot.origin != origin),
+        false => record.history().up_to(origin) <= seen.up_to(origin),
+    };
+    if has_seen_all {
+        seen.cover(origin, counter);
     }
 }
 
@@ -376,15 +376,49 @@ mod tests {
 
     #[test]
     fn a_delete_mints_a_dot_that_its_reply_covers() {
-        let siblings = |record, write: &ClientWrite, dot| {
-            let written = apply(record, write, ConflictRule::Siblings, || dot);
-            written.unwrap_or_else(|_| panic!("the write is accepted"))
-        };
-        let value = siblings(Record::new(), &put(1, 0, Context::default()), dot(1));
-        let deleted = siblings(value.record, &delete(2, value.context), dot(2));
+        let value = beside_siblings(Record::new(), &put(1, 0, Context::default()), dot(1));
+        let deleted = beside_siblings(value.record, &delete(2, value.context), dot(2));
         assert_eq!(deleted.dot, Some(dot(2)));
         assert!(deleted.context.history.contains(dot(2)));
         assert_eq!(deleted.record.siblings(), 0);
         assert!(deleted.record.ghosts().contains(RequestId::new(1)));
+    }
+
+    /// A record with a value of another origin, which no writer of these tests has seen.
+    fn with_an_unseen_value() -> Record {
+        let elsewhere = Dot {
+            origin: Origin(2),
+            counter: 1,
+        };
+        beside_siblings(Record::new(), &put(100, 0, Context::default()), elsewhere).record
+    }
+
+    fn beside_siblings(record: Record, write: &ClientWrite, dot: Dot) -> Written {
+        let written = apply(record, write, ConflictRule::Siblings, || dot);
+        written.unwrap_or_else(|_| panic!("the write is accepted"))
+    }
+
+    #[test]
+    fn the_context_of_a_client_that_writes_without_reading_does_not_grow() {
+        let (mut record, mut context) = (with_an_unseen_value(), Context::default());
+        for request in 1..10 {
+            let write = put(request.into(), 0, context);
+            Written {
+                record,
+                context,
+                ..
+            } = beside_siblings(record, &write, dot(request * 5));
+        }
+        assert_eq!(context.history.len(), 1);
+        assert_eq!(record.siblings(), 2);
+    }
+
+    #[test]
+    fn the_context_of_a_put_leaves_out_the_delete_of_another_client() {
+        let other = delete(1, Context::default());
+        let deleted = beside_siblings(with_an_unseen_value(), &other, dot(5));
+        let written = beside_siblings(deleted.record, &put(2, 0, Context::default()), dot(9));
+        assert!(written.context.history.contains(dot(9)));
+        assert!(!written.context.history.contains(dot(5)));
     }
 }

@@ -24,7 +24,11 @@ enum Shown {
 use Shown::{By, In};
 
 /// Each bug, and what shows it soonest.
-const BUGS: [(PlantedBug, Shown); 88] = [
+const BUGS: [(PlantedBug, Shown); 89] = [
+    (
+        PlantedBug::CoverTheWritesOfOthers,
+        In(cases::deletes::before_a_put_of_another_client),
+    ),
     (
         PlantedBug::WaitForTheRemoved,
         In(cases::leaving::beside_a_removed_and_a_wiped_owner),

@@ -54,6 +54,39 @@ pub fn of_what_one_owner_missed(seed: u64) -> Simulation {
         .at(secs(8), Fault::Mend(away))
 }
 
+/// Node 1 is cut off, and takes a delete and then another client's put, beside a value that neither has seen. That client
+/// hands its context in at node 2, where the first one reads with the context of its delete.
+pub fn before_a_put_of_another_client(seed: u64) -> Simulation {
+    let away = links(&[1], &[2, 3]);
+    Simulation::from_seed(seed)
+        .configure(without_repair)
+        .named("deletes before a put of another client")
+        .client("alice", |cluster| async move {
+            let there = cluster.client_of([2], 0).await.bucket();
+            let put = there.put("cart", "milk").w(3).await?;
+            cluster.until(secs(4)).await;
+            let here = cluster.client_of([1], 0).await.bucket();
+            let deleted = here.delete("cart", put.context).w(1).await?;
+            cluster.until(secs(6)).await;
+            let get = there.get("cart").context(deleted.context);
+            // That it has not caught up is an honest answer.
+            let _ = get.timeout(secs(1)).await;
+            Ok(())
+        })
+        .client("bob", |cluster| async move {
+            let there = cluster.client_of([3], 0).await.bucket();
+            cluster.until(secs(1)).await;
+            there.put("cart", "bread").w(3).await?;
+            cluster.until(secs(5)).await;
+            let here = cluster.client_of([1], 0).await.bucket();
+            let put = here.put("cart", "eggs").w(1).await?;
+            there.put("cart", "more eggs").context(put.context).await?;
+            Ok(())
+        })
+        .at(secs(2), Fault::Cut(away.clone()))
+        .at(secs(8), Fault::Mend(away))
+}
+
 /// All owners of a buffered bucket have the value and its delete, and node 3 loses power before it has
 /// synced the delete. Then it is asked alone, as above.
 pub fn of_what_one_owner_forgot(seed: u64) -> Simulation {

@@ -256,7 +256,8 @@ fn both_attempts_of_a_retried_put_are_one_value_when_they_meet() {
 fn a_read_with_the_context_of_a_delete_never_shows_what_was_deleted() {
     let missed = cases::deletes::of_what_one_owner_missed(1).run();
     let forgot = cases::deletes::of_what_one_owner_forgot(1).run();
-    for report in [missed, forgot] {
+    let passed = cases::deletes::before_a_put_of_another_client(1).run();
+    for report in [missed, forgot, passed] {
         report.assert_clean();
         let reads = report.history.reads.iter();
         let mut mine = reads.filter(|read| read.client == "alice");
