@@ -113,7 +113,11 @@ impl State {
         let is_old = step.common.waits_since(step.now) >= step.options.silent_after;
         match self {
             Self::Read(read) if late => read.time_out(step),
-            Self::Read(read) if is_old => read.on_silence(step),
+            Self::Read(read) if is_old => {
+                // After a pause of this node it may be the first check.
+                read.hedge(step);
+                read.on_silence(step);
+            }
             Self::Read(read) => read.hedge(step),
             Self::Write(write) if late => write.time_out(step),
             Self::Write(write) => write.on_silence(step),

@@ -23,6 +23,7 @@ mod fewest_moves;
 mod forwarding;
 mod frames;
 mod gossip;
+mod hedged_reads;
 mod held_back;
 mod hints;
 mod histories;
