@@ -351,7 +351,10 @@ impl Handler<Change> for AntiEntropyActor {
         }
         self.follow();
         let now = self.parts.shards.clock.now();
-        let missing = self.parts.rebuild.count(SliceState::Missing) as u64;
+        let rebuild = &self.parts.rebuild;
+        let missing = rebuild
+            .is_new()
+            .then(|| rebuild.count(SliceState::Missing) as u64);
         let (ring, node) = (self.parts.shards.ring.current(), self.parts.node);
         let proof = |slice| self.proofs.of(slice, &ring.other_owners(slice, node), now);
         let slices = ring.slices_of(node, node).into_iter().map(proof).collect();

@@ -29,7 +29,7 @@ use crate::whole_number;
 const START_WAIT: Duration = Duration::from_secs(60);
 
 /// Timeout for a node to reply to reads.
-const READ_WAIT: Duration = Duration::from_secs(10);
+const READ_WAIT: Duration = Duration::from_secs(30);
 
 /// Interval between checks whether a node is ready, or whether another one is to run.
 const START_POLL: Duration = Duration::from_millis(50);
@@ -250,11 +250,13 @@ async fn answers(cluster: ClusterId, endpoint: &str) -> Client {
     }
 }
 
-/// Waits until a node replies to reads of all its keys: a new one has to meet the others first.
+/// Waits until a node replies to reads of all its keys, even if it is cut off from now on: a new one has to meet the others
+/// first.
 async fn reads(client: &Client) {
     let refuses = async || {
         let repair = client.repair(None).await;
-        repair.map_or(true, |repair| repair.missing_slices > 0)
+        // A node that is alone gets no mark, and needs none.
+        repair.map_or(true, |repair| repair.is_new && !repair.peers.is_empty())
     };
     while refuses().await {
         sleep(START_POLL).await;

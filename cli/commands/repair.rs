@@ -272,6 +272,7 @@ mod tests {
         let repair = RepairDescription {
             node: NodeId(1),
             is_paused: true,
+            is_new: true,
             missing_slices: 12,
             slices: Vec::new(),
             unreadable: vec![17],
@@ -289,6 +290,7 @@ mod tests {
         };
         let healthy = RepairDescription {
             is_paused: false,
+            is_new: false,
             missing_slices: 0,
             peers: vec![peer(2, Some(3000), None)],
             ..repair.clone()

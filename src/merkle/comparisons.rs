@@ -149,11 +149,11 @@ impl Comparisons {
         of_peer.error = failed;
     }
 
-    /// The comparisons at this time, of a store that lacks so many slices.
+    /// The comparisons at this time, of a store that is complete, or new and lacks so many slices.
     pub fn describe(
         &self,
         now: Moment,
-        missing_slices: u64,
+        missing_slices: Option<u64>,
         slices: Vec<SliceProof>,
     ) -> RepairDescription {
         let of_peer = |(peer, of_peer): (&NodeId, &OfPeer)| PeerComparisons {
@@ -168,7 +168,8 @@ impl Comparisons {
         RepairDescription {
             node: self.node,
             is_paused: self.is_paused,
-            missing_slices,
+            is_new: missing_slices.is_some(),
+            missing_slices: missing_slices.unwrap_or(0),
             slices,
             unreadable: Vec::new(),
             peers: self.peers.iter().map(of_peer).collect(),
@@ -214,7 +215,7 @@ mod tests {
         comparisons.peers_are([3, 4].map(NodeId));
         comparisons.ended(NodeId(2), at(6), Ok(Compared::default()));
         let described = comparisons
-            .describe(at(10), 0, Vec::new())
+            .describe(at(10), None, Vec::new())
             .peers
             .into_iter();
         let described: Vec<_> = described.map(|own| (own.peer, own.complete_ms)).collect();
@@ -252,7 +253,7 @@ mod tests {
         };
         let mut described = |outcome, started| {
             comparisons.ended(NodeId(2), at(started), outcome);
-            let mut peers = comparisons.describe(at(10), 0, Vec::new()).peers;
+            let mut peers = comparisons.describe(at(10), None, Vec::new()).peers;
             peers.remove(0)
         };
         let complete = described(Ok(found(0)), 4);
@@ -283,7 +284,7 @@ mod tests {
         comparisons.ended(NodeId(2), at(1), Ok(found));
         comparisons.peers_are([NodeId(2), NodeId(2)]);
         assert_eq!(
-            comparisons.describe(at(2), 0, Vec::new()).peers[0].received,
+            comparisons.describe(at(2), None, Vec::new()).peers[0].received,
             5
         );
     }

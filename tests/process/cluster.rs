@@ -32,7 +32,20 @@ impl Cluster {
             cluster.start_node(node);
         }
         cluster.all_serve().await;
+        cluster.all_marked().await;
         cluster
+    }
+
+    /// Waits until no store is new: a new one may refuse reads once another node is killed.
+    async fn all_marked(&self) {
+        let began = Instant::now();
+        for node in 1..=NODES {
+            let client = self.client_of(node).await;
+            while client.repair(None).await.unwrap().is_new {
+                assert!(began.elapsed() < START_WAIT, "node {node} stays new");
+                sleep(Duration::from_millis(50)).await;
+            }
+        }
     }
 
     /// Three nodes that are not started.

@@ -29,6 +29,8 @@ pub struct RepairDescription {
     pub node: NodeId,
     /// Whether they are paused.
     pub is_paused: bool,
+    /// Whether the store is new and has no mark yet. Until then a slice may be missing again when another owner connects.
+    pub is_new: bool,
     /// Slices that a new store is still merging from the other owners: reads of them are refused.
     pub missing_slices: u64,
     /// One entry for each other member.

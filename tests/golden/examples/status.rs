@@ -91,6 +91,7 @@ fn repair() -> RepairDescription {
     RepairDescription {
         node: NodeId(1),
         is_paused: true,
+        is_new: true,
         missing_slices: 12,
         peers: vec![up, down],
         unreadable: vec![17],
