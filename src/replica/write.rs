@@ -52,6 +52,8 @@ pub(super) fn repeat(mut record: Record, write: &ClientWrite, earlier: Earlier) 
         Earlier::Replaced => {
             let obsolete = obsolete_of(record.history(), record.versions());
             seen.history.join(&obsolete);
+            // They may include a delete without the dot of its value, which is then known by its id.
+            seen.ghosts.join(record.ghosts());
             (None, Stamp::ZERO)
         }
     };
@@ -420,5 +422,21 @@ mod tests {
         let written = beside_siblings(deleted.record, &put(2, 0, Context::default()), dot(9));
         assert!(written.context.history.contains(dot(9)));
         assert!(!written.context.history.contains(dot(5)));
+    }
+
+    #[test]
+    fn the_context_of_a_late_retry_takes_a_delete_along_with_its_dot() {
+        let blind = |request| put(request, 0, Context::default());
+        let bread = beside_siblings(Record::new(), &blind(1), dot(1));
+        let milk = beside_siblings(bread.record, &blind(2), dot(2));
+        let elsewhere = Dot {
+            origin: Origin(2),
+            counter: 1,
+        };
+        let deleted = beside_siblings(milk.record.clone(), &delete(3, milk.context), elsewhere);
+        let retried = repeat(deleted.record, &blind(4), Earlier::Replaced);
+        let missed = beside_siblings(milk.record, &put(5, 0, retried.context), dot(3)).record;
+        assert!(missed.history().contains(elsewhere));
+        assert!(missed.dots().all(|live| live != dot(2)));
     }
 }
