@@ -7,8 +7,8 @@ use std::io;
 use std::path::{Path, PathBuf, absolute};
 use std::time::Duration;
 
-use cartwheel::node::ClusterId;
-use cartwheel_client::Client;
+use cartwheel::node::{ClusterId, NodeId};
+use cartwheel_client::{Client, RepairDescription};
 use clap::{Args, ValueHint};
 use futures::stream::{FuturesUnordered, StreamExt};
 use serde::Serialize;
@@ -212,7 +212,9 @@ impl Dev {
 
 /// Waits until every node is ready. A node that ends instead is an error.
 async fn all_serve(cluster: ClusterId, nodes: &mut [NodeProcess]) -> Result<(), Failure> {
-    let waits = nodes.iter_mut().map(|node| serves(cluster, node));
+    let ids = nodes.iter().map(|process| NodeId(process.node.id.into()));
+    let started: Vec<NodeId> = ids.collect();
+    let waits = nodes.iter_mut().map(|node| serves(cluster, node, &started));
     let mut waits: FuturesUnordered<_> = waits.collect();
     while let Some(serves) = waits.next().await {
         serves?;
@@ -220,7 +222,11 @@ async fn all_serve(cluster: ClusterId, nodes: &mut [NodeProcess]) -> Result<(), 
     Ok(())
 }
 
-async fn serves(cluster: ClusterId, process: &mut NodeProcess) -> Result<(), Failure> {
+async fn serves(
+    cluster: ClusterId,
+    process: &mut NodeProcess,
+    started: &[NodeId],
+) -> Result<(), Failure> {
     let (name, endpoint) = (process.node.name(), process.node.client.clone());
     tokio::select! {
         biased;
@@ -228,7 +234,7 @@ async fn serves(cluster: ClusterId, process: &mut NodeProcess) -> Result<(), Fai
         answered = timeout(START_WAIT, answers(cluster, &endpoint)) => match answered {
             Ok(client) => {
                 // It serves in any case; large stores take longer.
-                let _ = timeout(READ_WAIT, reads(&client)).await;
+                let _ = timeout(READ_WAIT, reads(&client, started)).await;
                 Ok(())
             }
             Err(_elapsed) => Err(Failure::NeverServed { node: name, waited: START_WAIT }),
@@ -252,13 +258,13 @@ async fn answers(cluster: ClusterId, endpoint: &str) -> Client {
 
 /// Waits until a node replies to reads of all its keys, even if it is cut off from now on: a new one has to meet the others
 /// first.
-async fn reads(client: &Client) {
-    let refuses = async || {
-        let repair = client.repair(None).await;
-        // A node that is alone gets no mark, and needs none.
-        repair.map_or(true, |repair| repair.is_new && !repair.peers.is_empty())
+async fn reads(client: &Client, started: &[NodeId]) {
+    let may_refuse = |repair: RepairDescription| {
+        // No mark comes while a member is missing that was never up.
+        let all_run = repair.peers.iter().all(|of| started.contains(&of.peer));
+        repair.missing_slices > 0 || repair.is_new && all_run
     };
-    while refuses().await {
+    while client.repair(None).await.map_or(true, may_refuse) {
         sleep(START_POLL).await;
     }
 }
