@@ -67,3 +67,26 @@ pub fn block_on<T>(command: impl Future<Output = Result<T, Failure>>) -> Result<
 fn cannot_start(cause: io::Error) -> Failure {
     Failure::Runtime { cause }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+
+    /// Waits for a look that fails so many times. Returns whether it succeeded, and the time that has passed.
+    async fn wait_for_failing(times: u32) -> (bool, Duration) {
+        let (left, began) = (Cell::new(times), Instant::now());
+        let look = async || match left.replace(left.get().saturating_sub(1)) {
+            0 => Ok(()),
+            _ => Err(Failure::AllEnded),
+        };
+        (patiently(look).await.is_ok(), began.elapsed())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_wait_bears_failures_for_a_minute_and_no_longer() {
+        assert_eq!(wait_for_failing(2).await, (true, 2 * LOOK_AGAIN));
+        assert_eq!(wait_for_failing(u32::MAX).await, (false, PATIENCE));
+    }
+}
