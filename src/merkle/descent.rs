@@ -145,21 +145,32 @@ impl Descent {
         if let Some(leaf) = self.alone.pop() {
             return Found::Records(vec![leaf]);
         }
-        let Some(last) = self.differing.last() else {
-            return Found::Nothing;
-        };
-        let (are_leaves, max) = match last.is_leaf() {
-            true => (true, leaves_max.max(1)),
-            false => (false, TREE_NODES_MAX),
-        };
-        let same = self.differing.iter().rev().take(max);
-        let same = same.take_while(|node| node.is_leaf() == are_leaves);
-        let first = self.differing.len() - same.count();
-        let nodes = self.differing.split_off(first);
-        match are_leaves {
-            true => Found::Records(gathered(nodes, &self.long)),
-            false => Found::Inner(nodes),
+        match self.differing.last().map(|last| last.is_leaf()) {
+            None => Found::Nothing,
+            Some(true) => Found::Records(self.take_leaves(leaves_max.max(1))),
+            Some(false) => Found::Inner(self.differing.split_off(self.run_start(TREE_NODES_MAX))),
         }
+    }
+
+    /// The place from which the last nodes, at most `max`, are all leaves or all inner ones.
+    fn run_start(&self, max: usize) -> usize {
+        let is_leaf = self.differing.last().map(|last| last.is_leaf());
+        let last = self.differing.iter().rev().take(max);
+        let same = last.take_while(|node| Some(node.is_leaf()) == is_leaf);
+        self.differing.len() - same.count()
+    }
+
+    /// Takes the last leaves. A step ends between two of the widest nodes that fit it, and reads no wider one: else the
+    /// next step would read the same records again.
+    fn take_leaves(&mut self, max: usize) -> Vec<TreeNode> {
+        let width = usize::from(CHILDREN).pow(max.ilog(CHILDREN.into()));
+        let group = |node: &TreeNode| (node.slice, node.level, node.leaves().start / width);
+        let (left, run) = self.differing.split_at(self.run_start(max));
+        let cut = run
+            .iter()
+            .take_while(|leaf| left.last().map(group) == Some(group(leaf)));
+        let first = left.len() + cut.count().min(run.len() - 1);
+        gathered(self.differing.split_off(first), width, &self.long)
     }
 
     /// Takes the sums of the children of inner nodes, here and at the peer; `None` is unknown, and so
@@ -215,8 +226,9 @@ impl Descent {
 }
 
 /// Replaces leaves by their parents where half of the siblings differ: one read of a parent is cheaper than
-/// one of each leaf, and the fingerprints of a few more records cost little, unless the leaves are long.
-fn gathered(mut nodes: Vec<TreeNode>, long: &BTreeSet<SliceId>) -> Vec<TreeNode> {
+/// one of each leaf, and the fingerprints of a few more records cost little, unless the leaves are long. No parent has
+/// more leaves than `width_max`.
+fn gathered(mut nodes: Vec<TreeNode>, width_max: usize, long: &BTreeSet<SliceId>) -> Vec<TreeNode> {
     nodes.sort_unstable();
     let mut done: Vec<TreeNode> = Vec::new();
     while !nodes.is_empty() {
@@ -226,7 +238,8 @@ fn gathered(mut nodes: Vec<TreeNode>, long: &BTreeSet<SliceId>) -> Vec<TreeNode>
                 true => CHILDREN,
                 false => CHILDREN / 2,
             };
-            match siblings[0].parent() {
+            let fits = |parent: &TreeNode| parent.leaves().len() <= width_max;
+            match siblings[0].parent().filter(fits) {
                 Some(parent) if siblings.len() >= usize::from(needed) => parents.push(parent),
                 _ => done.extend(siblings),
             }
@@ -341,21 +354,42 @@ mod tests {
     }
 
     #[test]
+    fn steps_of_any_size_read_each_leaf_of_a_slice_once() {
+        for max in [1, 3, 17, 40, 89, 200, 256] {
+            let mut descent = Descent {
+                differing: root(3).as_leaves().collect(),
+                ..Descent::default()
+            };
+            let mut read = Vec::new();
+            while let Found::Records(nodes) = descent.next(max) {
+                let before = read.len();
+                read.extend(nodes.iter().flat_map(|node| node.leaves()));
+                assert!(nodes.len() <= 3 && read.len() - before <= max, "{nodes:?}");
+            }
+            read.sort_unstable();
+            assert_eq!(read, Vec::from_iter(0..1024), "steps of {max}");
+        }
+    }
+
+    #[test]
     fn leaves_give_way_to_a_parent_of_which_half_differs() {
         let slice = root(3).slice;
         let leaf = |index| TreeNode::leaf(slice, index);
         let parent = |leaf: TreeNode| leaf.parent().unwrap();
         let (short, long) = (BTreeSet::new(), BTreeSet::from([slice]));
-        assert_eq!(gathered(vec![leaf(9), leaf(2)], &short), [leaf(2), leaf(9)]);
+        assert_eq!(
+            gathered(vec![leaf(9), leaf(2)], 1024, &short),
+            [leaf(2), leaf(9)]
+        );
         let three = vec![leaf(900), leaf(8), leaf(11)];
         assert_eq!(
-            gathered(three.clone(), &short),
+            gathered(three.clone(), 1024, &short),
             [parent(leaf(8)), leaf(900)]
         );
-        assert_eq!(gathered(three, &long), [leaf(8), leaf(11), leaf(900)]);
+        assert_eq!(gathered(three, 1024, &long), [leaf(8), leaf(11), leaf(900)]);
         for long in [short, long] {
             let all = (0..1024).map(leaf).collect();
-            assert_eq!(gathered(all, &long), [root(3)]);
+            assert_eq!(gathered(all, 1024, &long), [root(3)]);
         }
     }
 
