@@ -7,6 +7,7 @@ use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::limits::{RANGE_BYTES_MAX, TREE_NODES_MAX};
 use cartwheel::merkle::{Sum, TreeNode};
 use cartwheel::message::client::RequestError;
+use cartwheel::message::hello::StoreState;
 use cartwheel::message::tree::{
     RecordsPull, SliceClocksQuery, SliceClocksRead, TreeChildren, TreeChildrenRead, TreeRoots,
     TreeRootsRead,
@@ -50,6 +51,7 @@ impl AntiEntropyParts {
             self.write_queued().await?;
         }
         let (opening, ring) = (self.opening(), self.shards.ring.current());
+        let was_new = self.rebuild.is_new();
         let shared = ring.slices_of(self.node, owner);
         let read = self
             .shards
@@ -71,12 +73,20 @@ impl AntiEntropyParts {
             }
         }
         Ok(TreeRootsRead::new(
-            (as_of, self.rebuild.state(), ring.layout().view()),
+            (as_of, self.state_since(was_new), ring.layout().view()),
             opening,
             origins,
             slices,
             stands_in,
         ))
+    }
+
+    /// The state of the store after a read of its trees. Sums from before the end of a rebuild may lack its last records.
+    fn state_since(&self, was_new: bool) -> StoreState {
+        match self.rebuild.state() {
+            StoreState::Complete if was_new => StoreState::Partial,
+            state => state,
+        }
     }
 
     /// Waits until ranges show the queued records, for a peer that rebuilds: its lost store may have acknowledged one of

@@ -28,7 +28,7 @@ pub struct Rebuild {
     empty: BTreeSet<NodeId>,
     /// Those that an operator has removed. The layout says so only from the next commit on, which may wait for this store.
     pub removed: BTreeSet<NodeId>,
-    /// By slice, the peers whose records are merged, and whether they could read all of them.
+    /// By slice, the peers whose records are merged, and whether they had all of them and could read them.
     merged: BTreeMap<SliceId, BTreeMap<NodeId, bool>>,
 }
 
@@ -76,8 +76,11 @@ impl Rebuild {
         if !exchanged.includes_queued {
             return;
         }
+        // A new peer may be complete later, with records that it did not have yet.
+        let was_complete = exchanged.state == StoreState::Complete;
         for slice in &exchanged.readable {
-            self.merged(*slice, peer, exchanged.complete.contains_key(slice));
+            let were_all = was_complete && exchanged.complete.contains_key(slice);
+            self.merged(*slice, peer, were_all);
         }
     }
 
@@ -246,6 +249,27 @@ mod tests {
             };
             rebuild.exchanged(NodeId(2), &exchanged);
             assert_eq!(state_of(&rebuild, &OWNERS[..2], 2), state);
+        }
+    }
+
+    /// A write may be on 1, 2 and 5, of which the first two have lost their disks.
+    #[test]
+    fn a_peer_that_was_merged_while_it_was_new_has_to_be_merged_again() {
+        let old = StoreState::Complete;
+        let mut rebuild = rebuild(&[(2, old), (3, old), (4, old)], &[3, 4]);
+        for (state, expected) in [
+            (StoreState::Partial, SliceState::Missing),
+            (old, SliceState::Complete),
+        ] {
+            let exchanged = Exchanged {
+                readable: [SLICE].into(),
+                complete: [(SLICE, Default::default())].into(),
+                includes_queued: true,
+                state,
+                ..Exchanged::default()
+            };
+            rebuild.exchanged(NodeId(2), &exchanged);
+            assert_eq!(state_of(&rebuild, &OWNERS, 3), expected);
         }
     }
 }
