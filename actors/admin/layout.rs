@@ -106,6 +106,12 @@ impl LayoutAdmin {
     /// Stages a change, if that suits what the members that reply know of it.
     async fn stage(self, change: StagedChange) -> Result<ClusterDescription, RequestError> {
         self.exchange_members().await?;
+        let rebuilding = match change {
+            StagedChange::Replace {
+                old, is_lost: true, ..
+            } => Some((old, self.rebuilding(old).await)),
+            _ => None,
+        };
         let gossip = self.members.current();
         let taken = match change {
             StagedChange::Replace { old, is_lost, .. } => Some((old, is_lost)),
@@ -118,7 +124,15 @@ impl LayoutAdmin {
             checked.map_err(|error| refused(&error))?;
         }
         let staged = self.ring.current().stage(gossip.list(), &change);
-        let staged = self.members.add(staged.map_err(|error| refused(&error))?);
+        let staged = staged.map_err(|error| refused(&error))?;
+        if let Some((old, rebuilding)) = rebuilding {
+            let checked = self
+                .ring
+                .read()
+                .check_rebuilds(gossip.list(), old, &rebuilding);
+            checked.map_err(|error| refused(&error))?;
+        }
+        let staged = self.members.add(staged);
         let restarted = |_| RequestError::Restarted { node: self.node };
         staged.await.map_err(restarted)?;
         self.exchange_members().await?;
@@ -129,12 +143,17 @@ impl LayoutAdmin {
     async fn change(&self, change: MemberChange) -> Result<(), RequestError> {
         self.exchange_members().await?;
         let presence = self.presence(change.node).await;
+        let rebuilding = match change.state {
+            MemberState::Removed => Some(self.rebuilding(change.node).await),
+            _ => None,
+        };
         let gossip = self.members.current();
         check_command(gossip.list(), change, presence).map_err(|error| refused(&error))?;
-        if change.state == MemberState::Removed && !gossip.list().is_lost(change.node) {
-            let ring = self.ring.read();
-            let checked = ring.check_removal(gossip.list(), change.node, DataLoss::Refused);
-            checked.map_err(|error| refused(&error))?;
+        if let Some(rebuilding) = rebuilding.filter(|_| !gossip.list().is_lost(change.node)) {
+            let (ring, list) = (self.ring.read(), gossip.list());
+            ring.check_removal(list, change.node, DataLoss::Refused)
+                .and_then(|()| ring.check_rebuilds(list, change.node, &rebuilding))
+                .map_err(|error| refused(&error))?;
         }
         let changed = self.members.change_state(change.node, change.state).await;
         let changed = changed.map_err(|_| RequestError::Restarted { node: self.node })?;

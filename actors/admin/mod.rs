@@ -7,6 +7,7 @@ mod founding;
 mod layout;
 mod list;
 mod partition_size;
+mod removal;
 mod ring;
 mod status;
 mod transfers;

@@ -44,6 +44,18 @@ pub enum RemovalError {
         /// The n of the buckets that lose them; the largest, if there are several.
         n: u8,
     },
+    /// The other owners of some keys have new stores, which may still lack them, or have not said whether they do.
+    #[error(
+        "{node} may have the last copy of {lost} of {partitions} partitions, since their other owners are not rebuilt yet or did not reply: try again, bring it back, or accept the loss with `cartwheel cluster remove {node} --accept-data-loss`"
+    )]
+    Rebuilding {
+        /// The node.
+        node: NodeId,
+        /// The partitions of which no complete copy would be left, for the n with the most.
+        lost: usize,
+        /// All partitions.
+        partitions: usize,
+    },
 }
 
 impl Ring {
@@ -58,7 +70,7 @@ impl Ring {
         let n = self.largest_n();
         self.check_members(active.count())
             .map_err(|members| RemovalError::Needed { node, members, n })?;
-        match (self.last_copies(list, node).pop_last(), loss) {
+        match (self.last_copies(list, node, &[]).pop_last(), loss) {
             (Some((n, lost)), DataLoss::Refused) => Err(RemovalError::LastCopy {
                 node,
                 lost,
@@ -69,12 +81,43 @@ impl Ring {
         }
     }
 
+    /// Checks that a node has no last copy beside the owners whose stores are `rebuilding`.
+    pub fn check_rebuilds(
+        &self,
+        list: &MemberList,
+        node: NodeId,
+        rebuilding: &[NodeId],
+    ) -> Result<(), RemovalError> {
+        // A founder that has never started has no copy, and keeps the stores of the others new until it is removed.
+        if list
+            .get(node)
+            .is_none_or(|member| member.published.is_none())
+        {
+            return Ok(());
+        }
+        let partitions = self.layout.preference_lists().len();
+        let last = self.last_copies(list, node, rebuilding);
+        last.into_values().max().map_or(Ok(()), |lost| {
+            Err(RemovalError::Rebuilding {
+                node,
+                lost,
+                partitions,
+            })
+        })
+    }
+
     /// By n, the slices of which a node has the last copy. The new owners of an open change don't count before they have copied it.
-    fn last_copies(&self, list: &MemberList, node: NodeId) -> BTreeMap<u8, usize> {
+    fn last_copies(
+        &self,
+        list: &MemberList,
+        node: NodeId,
+        rebuilding: &[NodeId],
+    ) -> BTreeMap<u8, usize> {
+        let has_copy = |owner: &&NodeId| !list.is_lost(**owner) && !rebuilding.contains(owner);
         let mut last = BTreeMap::new();
         for slice in self.slices() {
             let owners = self.layout.readers_and_lost(slice.partition, slice.n);
-            if owners.iter().filter(|own| !list.is_lost(**own)).eq([&node]) {
+            if owners.iter().filter(has_copy).eq([&node]) {
                 *last.entry(slice.n).or_default() += 1;
             }
         }
@@ -94,8 +137,8 @@ mod tests {
 
     const FIRST: NodeId = NodeId(1);
 
-    /// The removal of the first of some members, whose 16 partitions go round.
-    fn check(states: &[MemberState], n: u8, loss: DataLoss) -> Result<(), RemovalError> {
+    /// Some members that have never started, whose 16 partitions go round.
+    fn cluster(states: &[MemberState], n: u8) -> (Ring, MemberList) {
         let (mut list, mut members) = (MemberList::default(), Vec::new());
         for (node, state) in (1..).map(NodeId).zip(states) {
             list.merge(Member::new(node, *state));
@@ -106,7 +149,12 @@ mod tests {
             });
         }
         let layout = Arc::new(Layout::first(members, 4));
-        Ring::new(layout, [Bucket::default_bucket(n)]).check_removal(&list, FIRST, loss)
+        (Ring::new(layout, [Bucket::default_bucket(n)]), list)
+    }
+
+    fn check(states: &[MemberState], n: u8, loss: DataLoss) -> Result<(), RemovalError> {
+        let (ring, list) = cluster(states, n);
+        ring.check_removal(&list, FIRST, loss)
     }
 
     fn last_copy(lost: usize, n: u8) -> Result<(), RemovalError> {
@@ -137,5 +185,12 @@ mod tests {
         states[2] = Removed;
         assert_eq!(check(&states, 3, DataLoss::Refused), last_copy(2, 3));
         assert_eq!(check(&states, 3, DataLoss::Accepted), Ok(()));
+    }
+
+    #[test]
+    fn a_founder_that_has_never_started_has_no_last_copy() {
+        let (ring, list) = cluster(&[Active; 4], 3);
+        let others = [2, 3, 4].map(NodeId);
+        assert_eq!(ring.check_rebuilds(&list, FIRST, &others), Ok(()));
     }
 }

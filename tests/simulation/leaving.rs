@@ -185,3 +185,10 @@ fn a_change_ends_though_one_old_owner_is_removed_and_another_is_wiped() {
 fn a_node_that_has_left_hands_on_the_slices_behind_a_damaged_one() {
     leaving::with_a_damaged_slice(1).run().assert_clean();
 }
+
+#[test]
+fn an_owner_that_is_not_rebuilt_yet_counts_as_no_copy_for_a_removal() {
+    leaving::with_a_last_copy_beside_a_wiped_owner(1)
+        .run()
+        .assert_clean();
+}

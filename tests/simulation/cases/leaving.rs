@@ -58,6 +58,34 @@ pub fn beside_a_removed_and_a_wiped_owner(seed: u64) -> Simulation {
         .at_most(secs(90))
 }
 
+/// Of the first three owners, 1 is removed and 2 waits for the records of 3, which is down.
+pub fn with_a_last_copy_beside_a_wiped_owner(seed: u64) -> Simulation {
+    Simulation::from_seed(seed)
+        .nodes(NODES)
+        .named("a last copy beside a wiped owner")
+        .configure(|config| config.ring.partitions = 8)
+        .client("operator", |cluster| async move {
+            cluster.until(secs(45)).await;
+            let client = cluster.client_of([4], 0).await;
+            let remove = async |node| {
+                let (node, state) = (NodeId(node), MemberState::Removed);
+                let removal = Some(MemberChange { node, state });
+                client.unrecorded().cluster(removal).await
+            };
+            remove(1).await?;
+            let refused = remove(3).await.err().ok_or("the last copy was removed")?;
+            match refused.to_string().contains("are not rebuilt yet") {
+                true => Ok(()),
+                false => Err(refused.into()),
+            }
+        })
+        .at(secs(6), Fault::Crash(vec![1, 3]))
+        .at(secs(6), Fault::Wipe(2))
+        .at(secs(7), Fault::Restart(vec![2]))
+        .at(secs(70), Fault::Restart(vec![3]))
+        .at_most(secs(120))
+}
+
 /// Node 3 has acknowledged a write alone, and can't read an earlier slice. A disk that fails is a usual reason to leave.
 pub fn with_a_damaged_slice(seed: u64) -> Simulation {
     let away = links(&[3], &[1, 2, 4, 5]);
