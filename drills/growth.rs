@@ -11,6 +11,7 @@ use clap::Args;
 
 use crate::cluster::{Cluster, Place, serves};
 use crate::data::{Data, RECORD_OVERHEAD};
+use crate::growth_figures::Cost;
 use crate::load::{Figures, Load};
 use crate::network::peer_bytes;
 use crate::operator::Change::{self, Join, Leave};
@@ -31,6 +32,9 @@ pub struct Growth {
     /// Requests per second; at 20 copies run at full speed
     #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u32).range(1..))]
     rate: u32,
+    /// Runs, each on a new cluster. The median p99 and the bytes of each must be within their limits
+    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..))]
+    runs: u32,
 }
 
 /// A cluster under load.
@@ -51,6 +55,20 @@ struct Span {
 
 impl Growth {
     pub async fn run(self, place: &Place) -> Outcome {
+        let mut costs = STEPS.map(|_| Vec::new());
+        for run in 1..=self.runs {
+            println!("run {run}");
+            self.run_once(place, &mut costs).await?;
+        }
+        let mut results = STEPS.iter().zip(costs.map(|runs| Cost::of_all(&runs)));
+        for (changes, cost) in results.clone() {
+            println!("{changes:?} in all runs: {cost}");
+        }
+        results.try_for_each(|(changes, cost)| cost.check(changes))
+    }
+
+    /// Adds the cost of each step to those of earlier runs.
+    async fn run_once(&self, place: &Place, costs: &mut [Vec<Cost>]) -> Outcome {
         let cluster = Cluster::found(place, 1, &[]).await?;
         let data = Data::create(&cluster, self.keys, 1000).await?;
         let client = cluster.clients().follow_layout().build().await?;
@@ -61,9 +79,12 @@ impl Growth {
             data,
         };
         let mut before = steady(&mut growing.load, "steady").await?;
-        for (epoch, changes) in (2..).zip(STEPS) {
+        for ((epoch, changes), costs) in (2..).zip(STEPS).zip(costs) {
             println!("{changes:?}");
-            before = growing.step(epoch, &changes, &before).await?;
+            let (cost, after) = growing.step(epoch, &changes, &before).await?;
+            println!("  {cost}");
+            costs.push(cost);
+            before = after;
         }
         only(&growing.cluster, &[3, 4, 5]).await?;
         growing.load.check(&growing.client).await?;
@@ -72,8 +93,13 @@ impl Growth {
 }
 
 impl Growing {
-    /// Makes a change, and prints its figures. Returns those of the steady time after it.
-    async fn step(&mut self, epoch: u64, changes: &[Change], before: &Span) -> Outcome<Span> {
+    /// Makes a change. Returns its cost, and the steady time after it.
+    async fn step(
+        &mut self,
+        epoch: u64,
+        changes: &[Change],
+        before: &Span,
+    ) -> Outcome<(Cost, Span)> {
         let (cluster, load) = (&self.cluster, &mut self.load);
         let ring = self.client.ring().await?;
         let begun = measure(load, begin(cluster, epoch, changes)).await?;
@@ -88,9 +114,13 @@ impl Growing {
         let least = self.least_bytes(&ring).await?;
         let seconds = begun.seconds + copied.seconds + drained.seconds;
         let during = begun.figures.join(copied.figures)?.join(drained.figures)?;
-        show_latency(&during, &before.figures);
-        show_copies(moved, least, seconds);
-        Ok(after)
+        println!("  during the change: {during}; {seconds:.0} s");
+        let cost = Cost {
+            p99_ratio: during.p99_ms() / before.figures.p99_ms(),
+            bytes_ratio: moved / least,
+            seconds_per_gigabyte: seconds * 1e9 / least,
+        };
+        Ok((cost, after))
     }
 
     /// The bytes of the copies that owners have now, and did not have in an earlier ring.
@@ -105,18 +135,6 @@ impl Span {
     fn beyond(&self, alone: &Self) -> f64 {
         self.bytes - alone.bytes / alone.seconds * self.seconds
     }
-}
-
-fn show_latency(during: &Figures, before: &Figures) {
-    let ratio = during.p99_ms() / before.p99_ms();
-    println!("  during the change: {during}; p99 {ratio:.2} times that before");
-}
-
-fn show_copies(moved: f64, least: f64, seconds: f64) {
-    let (megabytes, ratio, pace) = (moved / 1e6, moved / least, seconds * 1e9 / least);
-    println!(
-        "  {megabytes:.0} MB beside the load, {ratio:.2} times the new copies; {seconds:.0} s, {pace:.0} s/GB"
-    );
 }
 
 /// Runs the load beside some work. No request may fail.

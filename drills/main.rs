@@ -9,6 +9,7 @@ mod data;
 mod deletes;
 mod faults;
 mod growth;
+mod growth_figures;
 mod load;
 mod matrix;
 mod network;
@@ -22,6 +23,7 @@ mod shares;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
+use tokio::signal::unix::{SignalKind, signal};
 
 use cluster::Place;
 use outcome::Outcome;
@@ -50,7 +52,7 @@ enum Drill {
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
     let Arguments { place, drill } = Arguments::parse();
-    let Err(error) = run(&place, drill).await else {
+    let Err(error) = run_until_signal(&place, drill).await else {
         return ExitCode::SUCCESS;
     };
     eprintln!(
@@ -60,8 +62,20 @@ async fn main() -> ExitCode {
     ExitCode::FAILURE
 }
 
-async fn run(place: &Place, drill: Drill) -> Outcome {
+/// The first process of a namespace gets only the signals that it handles: Ctrl-C would end the nodes, and not the drill.
+async fn run_until_signal(place: &Place, drill: Drill) -> Outcome {
     network::create()?;
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut terminate = signal(SignalKind::terminate())?;
+    tokio::select! {
+        biased;
+        outcome = run(place, drill) => outcome,
+        _ = interrupt.recv() => Err("stopped by SIGINT".into()),
+        _ = terminate.recv() => Err("stopped by SIGTERM".into()),
+    }
+}
+
+async fn run(place: &Place, drill: Drill) -> Outcome {
     place.create()?;
     match drill {
         Drill::CatchUp(drill) => drill.run(place).await,
