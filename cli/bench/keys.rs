@@ -61,6 +61,11 @@ impl KeySpace {
         }
     }
 
+    /// The random source of a worker. Runs with the same names must not read the same keys: these would be cached.
+    pub fn random(&self, worker: u64) -> SmallRng {
+        SmallRng::seed_from_u64(u64::from(self.run) << 32 ^ worker)
+    }
+
     /// A random key.
     pub fn any(&self, random: &mut SmallRng) -> u64 {
         self.draw.next(random)
@@ -134,11 +139,6 @@ impl OwnKeys {
     }
 }
 
-/// The random source of a worker, the same in every run.
-pub fn random(worker: u64) -> SmallRng {
-    SmallRng::seed_from_u64(worker)
-}
-
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
@@ -170,7 +170,7 @@ mod tests {
     #[test]
     fn skewed_writes_stay_within_a_share_and_favour_its_first_keys() {
         let mut own = KeySpace::new("k".to_owned(), 100, Some(1.0)).share(3, 10);
-        let mut random = random(0);
+        let mut random = SmallRng::seed_from_u64(0);
         let mut firsts = 0;
         for _ in 0..1000 {
             let (place, number) = own.write_next(&mut random);
@@ -186,7 +186,7 @@ mod tests {
         assert_eq!((own.last(), own.fresh()), (19, 21));
         own.add();
         assert_eq!((own.last(), own.fresh()), (21, 23));
-        let mut random = random(0);
+        let mut random = SmallRng::seed_from_u64(0);
         let latest = (0..100).filter(|_| own.latest(&mut random) == 21);
         assert!(latest.count() > 50);
     }
@@ -194,8 +194,18 @@ mod tests {
     #[test]
     fn reads_reach_every_key_and_no_other() {
         let space = KeySpace::new("k".to_owned(), 8, None);
-        let mut random = random(0);
+        let mut random = SmallRng::seed_from_u64(0);
         let seen: BTreeSet<_> = (0..1000).map(|_| space.any(&mut random)).collect();
         assert_eq!(seen, (0..8).collect());
+    }
+
+    #[test]
+    fn two_runs_with_the_same_names_read_other_keys() {
+        let first_keys = || {
+            let space = KeySpace::new("k".to_owned(), 1_000_000, None);
+            let mut random = space.random(0);
+            [(); 4].map(|()| space.any(&mut random))
+        };
+        assert_ne!(first_keys(), first_keys());
     }
 }

@@ -3,7 +3,7 @@
 use cartwheel_client::{Bucket, Context, Error};
 use futures::stream::{self, StreamExt, TryStreamExt};
 
-use super::keys::{KeySpace, OwnKeys, random};
+use super::keys::{KeySpace, OwnKeys};
 use super::workload::Workload;
 
 /// Writes a worker's share of the keys, or finds those of an earlier run. Returns their contexts in the same order,
@@ -22,7 +22,7 @@ pub async fn load(
     if is_loaded && !workload.replaces() {
         return Ok(Vec::new());
     }
-    let mut random = random(own.first());
+    let mut random = space.random(own.first());
     let contexts = (0..own.count()).map(|_| {
         let (_, number) = own.next();
         let (name, value) = (space.name(number), workload.values.any(&mut random));

@@ -9,7 +9,7 @@ use cartwheel_client::{Bucket, Context, Error, Object};
 use rand::RngExt;
 use rand::rngs::SmallRng;
 
-use super::keys::{KeySpace, OwnKeys, random};
+use super::keys::{KeySpace, OwnKeys};
 use super::mix::Operation;
 use super::recorder::Recorder;
 use super::schedule::Schedule;
@@ -35,8 +35,8 @@ impl Worker {
     pub fn new(bucket: Bucket, space: KeySpace, own: OwnKeys) -> Self {
         Self {
             bucket,
+            random: space.random(own.first()),
             space,
-            random: random(own.first()),
             own,
             contexts: Vec::new(),
             cursor: Bytes::new(),
