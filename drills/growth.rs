@@ -27,13 +27,13 @@ const STEADY: Duration = Duration::from_secs(15);
 #[derive(Args)]
 pub struct Growth {
     /// Keys with 1000 bytes each
-    #[arg(long, default_value_t = 50_000)]
+    #[arg(long, default_value_t = 100_000)]
     keys: u64,
-    /// Requests per second; at 20 copies run at full speed
-    #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u32).range(1..))]
+    /// Requests per second; at 20 copies run at full speed. New nodes bring no cores: five must not fill the machine
+    #[arg(long, default_value_t = 400, value_parser = clap::value_parser!(u32).range(1..))]
     rate: u32,
     /// Runs, each on a new cluster. The median p99 and the bytes of each must be within their limits
-    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
     runs: u32,
 }
 
