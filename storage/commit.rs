@@ -13,7 +13,9 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 use cartwheel::failpoints::{self, PlantedBug};
-use cartwheel::store::{CompletionSink, Delivery, Durability, StoreError, Submission, Unfinished};
+use cartwheel::store::{
+    Batch, CompletionSink, Delivery, Durability, StoreError, Submission, Unfinished,
+};
 
 use crate::health::Health;
 use crate::journal::Journal;
@@ -66,7 +68,7 @@ pub(crate) struct Committing<J> {
     health: Arc<Health>,
     commands: Receiver<Command>,
     unfinished: Unfinished,
-    /// Whether anything was written since the last sync.
+    /// Whether anything was written since the last sync. What a store recovers when it opens is durable.
     unsynced: bool,
     /// The deadline for syncing the marked batches.
     sync_due: Option<Instant>,
@@ -102,9 +104,7 @@ impl<J: Journal> Committing<J> {
             }
         }
         // After a close, a power cut loses nothing.
-        if self.unsynced {
-            self.sync();
-        }
+        self.sync();
     }
 
     fn next(&mut self) -> Next {
@@ -148,26 +148,33 @@ impl<J: Journal> Committing<J> {
     }
 
     fn commit(&mut self, round: Vec<Queued>) {
-        let batches = || round.iter().map(|queued| &queued.submission.batch);
         if failpoints::is_planted(PlantedBug::AcknowledgeBeforeWrite) {
             self.note(&round);
             deliver(self.unfinished.after_sync());
-            let _ = self.journal.write(batches());
+            let _ = self.write(&round);
             return;
         }
-        let usable = self.health.check();
-        let written = usable.and_then(|()| self.journal.write(batches()));
+        let written = self.health.check().and_then(|()| self.write(&round));
         let needs_sync = self.note(&round);
         match written {
             Err(error) => self.fail(error),
             Ok(()) => {
-                self.unsynced = true;
                 deliver(self.unfinished.after_write());
                 if needs_sync || self.marked_are_due() {
                     self.sync();
                 }
             }
         }
+    }
+
+    /// An empty batch only waits until those before it are durable, as for a record that a replica has already.
+    fn write(&mut self, round: &[Queued]) -> Result<(), StoreError> {
+        let batches = round.iter().map(|queued| &queued.submission.batch);
+        if batches.clone().all(Batch::is_empty) {
+            return Ok(());
+        }
+        self.unsynced = true;
+        self.journal.write(batches)
     }
 
     /// Records the batches of a round. Returns whether any of them needs a sync.
@@ -195,7 +202,7 @@ impl<J: Journal> Committing<J> {
     }
 
     fn sync(&mut self) {
-        let synced = if failpoints::is_planted(PlantedBug::SkipTheSync) {
+        let synced = if !self.unsynced || failpoints::is_planted(PlantedBug::SkipTheSync) {
             Ok(())
         } else {
             self.journal.sync()

@@ -6,7 +6,7 @@ use std::thread;
 
 use bytes::Bytes;
 use cartwheel::node::ShardId;
-use cartwheel::store::{Batch, Completion, Family, StoreOperation, Ticket};
+use cartwheel::store::{Completion, Family, StoreOperation, Ticket};
 
 use super::*;
 
@@ -117,6 +117,17 @@ impl Bench {
         }
     }
 
+    /// Commits a round of one batch, which writes its number or nothing.
+    fn commit(&mut self, number: u64, durability: Durability, writes: bool) {
+        let mut submission = submission(number, 0, durability);
+        if !writes {
+            submission.batch = Batch::new();
+        }
+        let events = self.journal.events.clone();
+        let sink = Arc::new(RecordingSink { shard: 0, events });
+        self.committing.commit(vec![Queued { submission, sink }]);
+    }
+
     /// The events of all queued batches when the store is closed behind them.
     fn closed(self) -> Vec<String> {
         self.commands.send(Command::Close).unwrap();
@@ -169,6 +180,37 @@ fn a_buffered_batch_is_synced_only_when_the_store_closes() {
 #[test]
 fn a_store_that_wrote_nothing_closes_without_a_sync() {
     assert_eq!(Bench::new(0).closed(), Vec::<String>::new());
+}
+
+#[test]
+fn an_empty_batch_causes_no_sync_behind_durable_ones() {
+    let mut bench = Bench::new(0);
+    bench.commit(1, Synced, true);
+    bench.commit(2, Synced, false);
+    assert_eq!(
+        bench.closed(),
+        ["write 1", "sync", "shard 0: 1", "shard 0: 2"]
+    );
+}
+
+#[test]
+fn an_empty_batch_waits_for_the_sync_of_earlier_ones() {
+    let mut bench = Bench::new(0);
+    bench.commit(1, Buffered, true);
+    bench.commit(2, Synced, false);
+    assert_eq!(
+        bench.closed(),
+        ["write 1", "shard 0: 1", "sync", "shard 0: 2"]
+    );
+}
+
+#[test]
+fn an_empty_batch_fails_after_a_failed_sync() {
+    let mut bench = Bench::new(2);
+    bench.commit(1, Synced, true);
+    bench.commit(2, Synced, false);
+    let last = bench.closed().pop().unwrap();
+    assert_eq!(last, "shard 0: 2 the store failed to sync: failure 2;");
 }
 
 #[test]
