@@ -15,6 +15,7 @@ use cartwheel::message::layout::{LayoutPropose, LayoutPull, LayoutPush};
 use cartwheel::node::NodeId;
 use cartwheel::ring::{DataLoss, Reports, Ring};
 use cartwheel::time::Moment;
+use tokio::sync::Mutex;
 
 use super::flatten;
 use super::partition_size::partition_bytes;
@@ -44,6 +45,8 @@ pub struct LayoutAdmin {
     pub ranges: Addr<RangeReader>,
     /// Time.
     pub clock: Arc<dyn Clock>,
+    /// Held from the check of a command until the member list has it: two removals may each leave a copy, and both none.
+    pub deciding: Arc<Mutex<()>>,
 }
 
 impl LayoutAdmin {
@@ -109,32 +112,27 @@ impl LayoutAdmin {
         let rebuilding = match change {
             StagedChange::Replace {
                 old, is_lost: true, ..
-            } => Some((old, self.rebuilding(old).await)),
-            _ => None,
+            } => self.rebuilding(old).await,
+            _ => Vec::new(),
         };
-        let gossip = self.members.current();
         let taken = match change {
-            StagedChange::Replace { old, is_lost, .. } => Some((old, is_lost)),
-            StagedChange::RemoveWithData { node } => Some((node, true)),
+            StagedChange::Replace { old, is_lost, .. } => {
+                Some((old, is_lost, self.presence(old).await))
+            }
+            StagedChange::RemoveWithData { node } => Some((node, true, self.presence(node).await)),
             _ => None,
         };
-        if let Some((old, is_lost)) = taken {
-            let presence = self.presence(old).await;
+        let deciding = self.deciding.lock().await;
+        let gossip = self.members.current();
+        if let Some((old, is_lost, presence)) = taken {
             let checked = check_replaced(gossip.list(), old, is_lost, presence);
             checked.map_err(|error| refused(&error))?;
         }
-        let staged = self.ring.current().stage(gossip.list(), &change);
-        let staged = staged.map_err(|error| refused(&error))?;
-        if let Some((old, rebuilding)) = rebuilding {
-            let checked = self
-                .ring
-                .read()
-                .check_rebuilds(gossip.list(), old, &rebuilding);
-            checked.map_err(|error| refused(&error))?;
-        }
-        let staged = self.members.add(staged);
+        let staged = self.ring.read().stage(gossip.list(), &change, &rebuilding);
+        let staged = self.members.add(staged.map_err(|error| refused(&error))?);
         let restarted = |_| RequestError::Restarted { node: self.node };
         staged.await.map_err(restarted)?;
+        drop(deciding);
         self.exchange_members().await?;
         self.cluster(None).await
     }
@@ -147,17 +145,23 @@ impl LayoutAdmin {
             MemberState::Removed => Some(self.rebuilding(change.node).await),
             _ => None,
         };
+        let deciding = self.deciding.lock().await;
         let gossip = self.members.current();
         check_command(gossip.list(), change, presence).map_err(|error| refused(&error))?;
         if let Some(rebuilding) = rebuilding.filter(|_| !gossip.list().is_lost(change.node)) {
-            let (ring, list) = (self.ring.read(), gossip.list());
-            ring.check_removal(list, change.node, DataLoss::Refused)
-                .and_then(|()| ring.check_rebuilds(list, change.node, &rebuilding))
-                .map_err(|error| refused(&error))?;
+            let loss = DataLoss::Refused {
+                rebuilding: &rebuilding,
+            };
+            let checked = self
+                .ring
+                .read()
+                .check_removal(gossip.list(), change.node, loss);
+            checked.map_err(|error| refused(&error))?;
         }
         let changed = self.members.change_state(change.node, change.state).await;
         let changed = changed.map_err(|_| RequestError::Restarted { node: self.node })?;
         changed.map_err(|error| refused(&error))?;
+        drop(deciding);
         self.exchange_members().await
     }
 

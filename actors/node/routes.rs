@@ -102,6 +102,7 @@ impl Routes<'_> {
 
     fn layouts(&self) -> LayoutAdmin {
         LayoutAdmin {
+            deciding: Arc::default(),
             node: self.identity.node,
             ring: self.shards.ring.clone(),
             ring_actor: self.mailboxes.ring.address(),

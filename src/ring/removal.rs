@@ -8,9 +8,12 @@ use crate::node::NodeId;
 
 /// What an operator has said of keys whose owners are all removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DataLoss {
+pub enum DataLoss<'a> {
     /// Nothing: such a removal is refused.
-    Refused,
+    Refused {
+        /// The members whose stores are not known to be complete. They count as no copy.
+        rebuilding: &'a [NodeId],
+    },
     /// They are given up.
     Accepted,
 }
@@ -64,25 +67,33 @@ impl Ring {
         &self,
         list: &MemberList,
         node: NodeId,
-        loss: DataLoss,
+        loss: DataLoss<'_>,
     ) -> Result<(), RemovalError> {
         let active = list.active().filter(|member| member.node != node);
         let n = self.largest_n();
         self.check_members(active.count())
             .map_err(|members| RemovalError::Needed { node, members, n })?;
-        match (self.last_copies(list, node, &[]).pop_last(), loss) {
-            (Some((n, lost)), DataLoss::Refused) => Err(RemovalError::LastCopy {
-                node,
-                lost,
-                partitions: self.layout.preference_lists().len(),
-                n,
-            }),
-            _ => Ok(()),
-        }
+        let DataLoss::Refused { rebuilding } = loss else {
+            return Ok(());
+        };
+        self.check_copies(list, node)?;
+        self.check_rebuilds(list, node, rebuilding)
     }
 
-    /// Checks that a node has no last copy beside the owners whose stores are `rebuilding`.
-    pub fn check_rebuilds(
+    fn check_copies(&self, list: &MemberList, node: NodeId) -> Result<(), RemovalError> {
+        let partitions = self.layout.preference_lists().len();
+        let last = self.last_copies(list, node, &[]).pop_last();
+        last.map_or(Ok(()), |(n, lost)| {
+            Err(RemovalError::LastCopy {
+                node,
+                lost,
+                partitions,
+                n,
+            })
+        })
+    }
+
+    fn check_rebuilds(
         &self,
         list: &MemberList,
         node: NodeId,
@@ -136,6 +147,7 @@ mod tests {
     use crate::membership::MemberState::{self, Active, Leaving, Removed};
 
     const FIRST: NodeId = NodeId(1);
+    const REFUSED: DataLoss<'_> = DataLoss::Refused { rebuilding: &[] };
 
     /// Some members that have never started, whose 16 partitions go round.
     fn cluster(states: &[MemberState], n: u8) -> (Ring, MemberList) {
@@ -152,7 +164,7 @@ mod tests {
         (Ring::new(layout, [Bucket::default_bucket(n)]), list)
     }
 
-    fn check(states: &[MemberState], n: u8, loss: DataLoss) -> Result<(), RemovalError> {
+    fn check(states: &[MemberState], n: u8, loss: DataLoss<'_>) -> Result<(), RemovalError> {
         let (ring, list) = cluster(states, n);
         ring.check_removal(&list, FIRST, loss)
     }
@@ -179,18 +191,19 @@ mod tests {
     #[test]
     fn the_last_owner_of_a_partition_is_removed_only_if_its_loss_is_accepted() {
         let mut states = [Active; 8];
-        assert_eq!(check(&states, 1, DataLoss::Refused), last_copy(2, 1));
+        assert_eq!(check(&states, 1, REFUSED), last_copy(2, 1));
         states[1] = Removed;
-        assert_eq!(check(&states, 3, DataLoss::Refused), Ok(()));
+        assert_eq!(check(&states, 3, REFUSED), Ok(()));
         states[2] = Removed;
-        assert_eq!(check(&states, 3, DataLoss::Refused), last_copy(2, 3));
+        assert_eq!(check(&states, 3, REFUSED), last_copy(2, 3));
         assert_eq!(check(&states, 3, DataLoss::Accepted), Ok(()));
     }
 
     #[test]
     fn a_founder_that_has_never_started_has_no_last_copy() {
         let (ring, list) = cluster(&[Active; 4], 3);
-        let others = [2, 3, 4].map(NodeId);
-        assert_eq!(ring.check_rebuilds(&list, FIRST, &others), Ok(()));
+        let rebuilding = &[2, 3, 4].map(NodeId);
+        let loss = DataLoss::Refused { rebuilding };
+        assert_eq!(ring.check_removal(&list, FIRST, loss), Ok(()));
     }
 }

@@ -54,11 +54,13 @@ pub enum StageError {
 }
 
 impl Ring {
-    /// The entries of the member list that stage a change. It counts from the next commit on.
+    /// The entries of the member list that stage a change. It counts from the next commit on. The members in `rebuilding`
+    /// count as no copy of what a lost member had.
     pub fn stage(
         &self,
         list: &MemberList,
         change: &StagedChange,
+        rebuilding: &[NodeId],
     ) -> Result<Vec<Member>, StageError> {
         self.check_is_newest(list)?;
         match change {
@@ -81,7 +83,7 @@ impl Ring {
                 })?])
             }
             StagedChange::Replace { old, new, is_lost } => {
-                self.replace(list, (*old, *new), *is_lost)
+                self.replace(list, (*old, *new), *is_lost, rebuilding)
             }
             StagedChange::RemoveWithData { node } if list.is_lost(*node) => Ok(Vec::new()),
             StagedChange::RemoveWithData { node } => {
@@ -111,6 +113,7 @@ impl Ring {
         list: &MemberList,
         (old, new): (NodeId, NodeId),
         is_lost: bool,
+        rebuilding: &[NodeId],
     ) -> Result<Vec<Member>, StageError> {
         if !self.is_in_epoch(old) {
             return Err(StageError::NothingToReplace { old, new });
@@ -130,7 +133,7 @@ impl Ring {
         if is_lost {
             let mut list = list.clone();
             list.merge(joins.clone());
-            self.check_removal(&list, old, DataLoss::Refused)?;
+            self.check_removal(&list, old, DataLoss::Refused { rebuilding })?;
         }
         Ok(vec![joins, leaves])
     }

@@ -68,7 +68,7 @@ fn staged_state(list: &MemberList, node: NodeId, state: MemberState) -> Member {
 
 fn after(ring: &Ring, list: &MemberList, change: &StagedChange) -> MemberList {
     let mut list = list.clone();
-    for member in ring.stage(&list, change).unwrap() {
+    for member in ring.stage(&list, change, &[]).unwrap() {
         list.merge(member);
     }
     list
@@ -125,7 +125,7 @@ fn a_member_with_last_copies_is_replaced_once_their_loss_is_accepted() {
     });
     let (old, new, is_lost) = (NodeId(2), NEW, true);
     let replace = Replace { old, new, is_lost };
-    let refused = ring.stage(&list, &replace).unwrap_err().to_string();
+    let refused = ring.stage(&list, &replace, &[]).unwrap_err().to_string();
     assert!(refused.starts_with("node-2 has the last copy"), "{refused}");
     let list = after(&ring, &list, &RemoveWithData { node: old });
     let next = ring.plan(&after(&ring, &list, &replace)).unwrap();
@@ -133,11 +133,22 @@ fn a_member_with_last_copies_is_replaced_once_their_loss_is_accepted() {
 }
 
 #[test]
+fn a_lost_member_is_not_replaced_while_all_other_owners_rebuild() {
+    let (ring, list) = (ring(), with_new_address(list()));
+    let (old, new, is_lost) = (NodeId(2), NEW, true);
+    let replace = Replace { old, new, is_lost };
+    assert!(ring.stage(&list, &replace, &[NodeId(1)]).is_ok());
+    let refused = ring.stage(&list, &replace, &[1, 3, 4, 5].map(NodeId));
+    let refused = refused.unwrap_err().to_string();
+    assert!(refused.contains("are not rebuilt yet"), "{refused}");
+}
+
+#[test]
 fn only_a_new_node_takes_the_place_of_a_member() {
     let (ring, list) = (ring(), list());
     let replace = |old, new| {
         let (old, new, is_lost) = (NodeId(old), NodeId(new), false);
-        ring.stage(&list, &Replace { old, new, is_lost })
+        ring.stage(&list, &Replace { old, new, is_lost }, &[])
     };
     let (old, new) = (NEW, NodeId(1));
     assert_eq!(
@@ -165,7 +176,7 @@ fn a_staged_capacity_changes_the_shares() {
     );
     assert_eq!(share(&next, 2), 32);
     let zero = Capacity { node, capacity: 0 };
-    assert_eq!(ring.stage(&list, &zero), Err(StageError::Capacity(0)));
+    assert_eq!(ring.stage(&list, &zero, &[]), Err(StageError::Capacity(0)));
 }
 
 #[test]
@@ -197,7 +208,7 @@ fn clearing_drops_what_was_staged_since_the_last_commit() {
         commands.map(|own| (own.state, own.settings)).collect()
     };
     assert_eq!(commands(&cleared), commands(&committed));
-    assert_eq!(ring.stage(&cleared, &Clear), Ok(Vec::new()));
+    assert_eq!(ring.stage(&cleared, &Clear, &[]), Ok(Vec::new()));
 }
 
 /// Else it would bring back the members of an epoch that is over.
@@ -213,5 +224,5 @@ fn a_node_with_an_old_layout_clears_nothing() {
     list.merge(news);
     let newest = own + 1;
     let outdated = StageError::Outdated { own, newest };
-    assert_eq!(ring.stage(&list, &Clear), Err(outdated));
+    assert_eq!(ring.stage(&list, &Clear, &[]), Err(outdated));
 }

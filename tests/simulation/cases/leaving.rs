@@ -2,7 +2,7 @@
 
 use cartwheel::layout::Phase;
 use cartwheel::membership::MemberState;
-use cartwheel::message::client::MemberChange;
+use cartwheel::message::client::{MemberChange, StagedChange};
 use cartwheel::node::NodeId;
 use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, links, millis, secs};
 
@@ -83,6 +83,31 @@ pub fn with_a_last_copy_beside_a_wiped_owner(seed: u64) -> Simulation {
         .at(secs(6), Fault::Wipe(2))
         .at(secs(7), Fault::Restart(vec![2]))
         .at(secs(70), Fault::Restart(vec![3]))
+        .at_most(secs(120))
+}
+
+/// Three of five members are down, and an operator gives up all of them at once. A bucket with n = 3 can spare two.
+pub fn with_three_removals_at_once(seed: u64) -> Simulation {
+    Simulation::from_seed(seed)
+        .nodes(NODES)
+        .named("three removals at once")
+        .configure(|config| config.ring.partitions = 8)
+        .client("operator", |cluster| async move {
+            cluster.until(secs(45)).await;
+            let client = cluster.client_of([4], 0).await;
+            let remove = async |node| {
+                let removal = StagedChange::RemoveWithData { node: NodeId(node) };
+                client.unrecorded().stage_layout(removal).await
+            };
+            let replies: [_; 3] = tokio::join!(remove(1), remove(2), remove(3)).into();
+            let refused: Vec<_> = replies.into_iter().filter_map(Result::err).collect();
+            match &refused[..] {
+                [one] if one.to_string().contains("let a new node join first") => Ok(()),
+                _ => Err(format!("one of them has to be refused: {refused:?}").into()),
+            }
+        })
+        .at(secs(6), Fault::Crash(vec![1, 2, 3]))
+        .at(secs(70), Fault::Restart(vec![1, 2, 3]))
         .at_most(secs(120))
 }
 
