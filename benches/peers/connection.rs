@@ -19,6 +19,7 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(30);
 pub enum Connection {
     Cartwheel(Bucket),
     Redis(MultiplexedConnection),
+    #[cfg(feature = "etcd")]
     Etcd(Box<etcd_client::KvClient>),
 }
 
@@ -35,6 +36,7 @@ impl Connection {
         Ok(Self::Redis(connection.await?))
     }
 
+    #[cfg(feature = "etcd")]
     pub async fn to_etcd(endpoints: &[String]) -> Result<Self, Box<dyn Error>> {
         let client = etcd_client::Client::connect(&endpoints[..1], None).await?;
         Ok(Self::Etcd(Box::new(client.kv_client())))
@@ -46,6 +48,7 @@ impl Connection {
                 bucket.put(key, value.to_vec()).send().await?;
             }
             Self::Redis(connection) => connection.set::<_, _, ()>(key, value).await?,
+            #[cfg(feature = "etcd")]
             Self::Etcd(client) => {
                 client.put(key, value, None).await?;
             }
@@ -64,6 +67,7 @@ impl Connection {
                 let value: Option<Vec<u8>> = connection.get(key).await?;
                 value.map(|value| value.len())
             }
+            #[cfg(feature = "etcd")]
             Self::Etcd(client) => {
                 let read = client.get(key, None).await?;
                 read.kvs().first().map(|pair| pair.value().len())

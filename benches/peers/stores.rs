@@ -28,7 +28,7 @@ enum Kind {
 /// A store that is not started.
 pub struct Plan {
     pub name: &'static str,
-    /// The Debian package.
+    /// The Debian packages.
     pub package: &'static str,
     program: PathBuf,
     first_port: u16,
@@ -68,7 +68,7 @@ pub fn plans(cartwheel: &Path) -> [Plan; 4] {
         redis("Redis, 1 node, synced", 7851, "always"),
         plan(
             "etcd, 3 nodes, 2 synced",
-            "etcd-server",
+            "etcd-server protobuf-compiler",
             OsStr::new("etcd"),
             7860,
             Kind::Etcd,
@@ -79,7 +79,8 @@ pub fn plans(cartwheel: &Path) -> [Plan; 4] {
 impl Plan {
     pub fn is_installed(&self) -> bool {
         let paths = env::var_os("PATH").unwrap_or_default();
-        env::split_paths(&paths).any(|path| path.join(&self.program).is_file())
+        let has_client = cfg!(feature = "etcd") || !matches!(self.kind, Kind::Etcd);
+        has_client && env::split_paths(&paths).any(|path| path.join(&self.program).is_file())
     }
 
     /// Starts it below a directory, and writes the keys.
@@ -183,7 +184,10 @@ impl Store {
         match self.kind {
             Kind::Cartwheel => Connection::to_cartwheel(&endpoints[..1]).await,
             Kind::Redis { .. } => Connection::to_redis(&endpoints).await,
+            #[cfg(feature = "etcd")]
             Kind::Etcd => Connection::to_etcd(&endpoints).await,
+            #[cfg(not(feature = "etcd"))]
+            Kind::Etcd => Err("this build has no client of etcd".into()),
         }
     }
 
