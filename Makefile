@@ -22,8 +22,10 @@ unexport LC_ALL LC_CTYPE LC_MESSAGES
 FAST := -p cartwheel -p cartwheel-actors -p cartwheel-client -p cartwheel-memory-store -p cartwheel-simulation -p cartwheel-tests -p cartwheel-change-feed -p cartwheel-counter -p cartwheel-expiry -p cartwheel-tally
 
 # What CI runs, in this order: the README's two commands first, on a machine where nothing else has
-# run. All use the dev profile, so that everything is compiled once.
-CHECKS := demo test fmt-check lint doc planted sim-short
+# run. All use the dev profile, and those after the demo select the whole workspace: a single package
+# gets other features of its dependencies, and is compiled again. The planted bugs use one core, so the
+# campaign runs beside them.
+CHECKS := demo test fmt-check lint doc planted+sim-short
 
 .PHONY: help demo setup test test-fast planted flips drill sim sim-short golden bench compare figure8 check fmt fmt-check lint doc
 .DEFAULT_GOAL := help
@@ -45,8 +47,8 @@ test-fast: ## the tests that need no RocksDB
 	cargo test $(FAST)
 
 planted: setup ## each planted bug must turn a check red
-	cargo test -p cartwheel-storage planted
-	cargo test -p cartwheel-tests --test simulation_planted
+	cargo test --workspace --test store planted
+	cargo test --workspace --test simulation_planted
 
 flips: setup ## bits that one disk of a cluster flips, none of which may reach anybody: RUNS=200 FROM=0
 	CARTWHEEL_FLIPS=$(or $(RUNS),200) CARTWHEEL_FLIPS_FROM=$(or $(FROM),0) cargo test -p cartwheel-cli --test process flipped_bytes -- --nocapture
@@ -58,8 +60,9 @@ drill: setup ## real processes in network namespaces, under load and faults: DRI
 sim: ## simulated clusters: RUNS=1000 seeds of each kind, FROM=101, or SEED=7 with all that happens in it; KIND=bad-disks
 	cargo run --quiet --release -p cartwheel-simulation --bin campaign -- $(if $(SEED),--seed $(SEED),--runs $(or $(RUNS),100) --from $(or $(FROM),1)) $(if $(KIND),--kind $(KIND))
 
-sim-short: ## the first seeds of each kind, without a build of its own
-	cargo run --quiet -p cartwheel-simulation --bin campaign -- --runs 25
+sim-short: setup ## the first seeds of each kind, with the build of the tests
+	cargo build --workspace --bins --tests
+	$(or $(CARGO_TARGET_DIR),target)/debug/campaign --runs 25
 
 golden: ## write the golden bytes anew; the difference is a change of format
 	CARTWHEEL_GOLDEN=rewrite cargo test -p cartwheel-tests --test golden
@@ -70,9 +73,8 @@ bench: setup ## what the core costs, then a cluster of three and of five nodes; 
 	@scripts/bench
 
 compare: setup ## Cartwheel beside Redis and etcd, where these are installed: ROUNDS=3 SECONDS=5
-	@command -v protoc >/dev/null || { echo 'The client of etcd needs protoc: apt install protobuf-compiler' >&2; exit 1; }
 	cargo build --release -p cartwheel-cli
-	CARTWHEEL=$(or $(CARGO_TARGET_DIR),$(CURDIR)/target)/release/cartwheel cargo bench -p cartwheel-benches --features peers --bench peers
+	CARTWHEEL=$(or $(CARGO_TARGET_DIR),$(CURDIR)/target)/release/cartwheel cargo bench -p cartwheel-benches --features $(if $(shell command -v protoc),etcd,peers) --bench peers
 
 figure8: ## how evenly nodes are loaded, beside figures 8 and 6 of the Dynamo paper
 	cargo bench -p cartwheel-benches --bench placement
