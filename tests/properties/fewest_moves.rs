@@ -94,20 +94,62 @@ impl Cluster {
     }
 }
 
+/// The claim is balanced, and no other balanced layout takes fewer moves.
+fn check(cluster: &Cluster) {
+    let (lists, sets) = (cluster.claim(), cluster.sets());
+    let (mut counts, mut moves) = (vec![0; cluster.nodes], 0);
+    for (list, old) in lists.iter().zip(&cluster.current) {
+        let set = list.iter().fold(0, |set, node| set | 1 << node.0);
+        assert!(sets.contains(&set), "{list:?} in {cluster:?}");
+        list.iter().for_each(|node| counts[node.0 as usize] += 1);
+        moves += list.iter().filter(|node| !old.contains(node)).count() as u32;
+    }
+    let share = rounded(lists.len() * cluster.depth, cluster.nodes);
+    let is_balanced = counts.iter().all(|count| share.contains(count));
+    assert!(is_balanced, "{counts:?} in {cluster:?}");
+    assert_eq!(moves, cluster.fewest_moves(), "{cluster:?}");
+}
+
+/// All layouts of three partitions with up to `depth` owners each, of which one may be gone.
+fn layouts(nodes: u64, depth: usize) -> impl Iterator<Item = Vec<Vec<NodeId>>> {
+    let owners = |set: u32| {
+        (0..=nodes)
+            .filter(move |node| set >> node & 1 == 1)
+            .map(NodeId)
+    };
+    let sets = (0_u32..2 << nodes).filter(|set| set.count_ones() as usize <= depth);
+    let sets: Vec<Vec<NodeId>> = sets.map(|set| owners(set).collect()).collect();
+    let count = sets.len();
+    (0..count.pow(3)).map(move |number| {
+        let digits = [1, count, count * count].map(|unit| number / unit % count);
+        digits.iter().map(|digit| sets[*digit].clone()).collect()
+    })
+}
+
+#[test]
+fn no_balanced_layout_takes_fewer_moves_from_any_layout_of_the_smallest_clusters() {
+    for (zones, nodes, depth) in [
+        (1, 2, 1),
+        (1, 3, 2),
+        (3, 3, 2),
+        (1, 4, 2),
+        (2, 4, 2),
+        (2, 4, 3),
+    ] {
+        for current in layouts(nodes as u64, depth) {
+            check(&Cluster {
+                zones,
+                nodes,
+                depth,
+                current,
+            });
+        }
+    }
+}
+
 proptest! {
     #[test]
     fn no_balanced_layout_of_a_small_cluster_takes_fewer_moves(cluster in cluster()) {
-        let lists = cluster.claim();
-        let sets = cluster.sets();
-        let mut counts = vec![0; cluster.nodes];
-        let mut moves = 0;
-        for (list, old) in lists.iter().zip(&cluster.current) {
-            prop_assert!(sets.contains(&list.iter().fold(0, |set, node| set | 1 << node.0)));
-            list.iter().for_each(|node| counts[node.0 as usize] += 1);
-            moves += list.iter().filter(|node| !old.contains(node)).count() as u32;
-        }
-        let share = rounded(lists.len() * cluster.depth, cluster.nodes);
-        prop_assert!(counts.iter().all(|count| share.contains(count)), "{counts:?}");
-        prop_assert_eq!(moves, cluster.fewest_moves());
+        check(&cluster);
     }
 }

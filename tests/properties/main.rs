@@ -47,6 +47,7 @@ mod rings;
 mod set_sums;
 mod settling;
 mod siblings;
+mod spread;
 mod twins;
 mod world;
 mod wrong_clocks;

@@ -1,0 +1,52 @@
+//! The load of a failed node falls on those that share partitions with it.
+
+use cartwheel::layout::claim::{Candidate, Demand, claim};
+use cartwheel::node::NodeId;
+
+const PARTITIONS: usize = 1024;
+const DEPTH: usize = 3;
+
+fn layout(nodes: u64, current: &[Vec<NodeId>]) -> Vec<Vec<NodeId>> {
+    let candidate = |node| Candidate {
+        node: NodeId(node),
+        capacity: 1,
+        zone: String::new(),
+    };
+    let candidates: Vec<_> = (0..nodes).map(candidate).collect();
+    let demand = Demand {
+        partitions: PARTITIONS,
+        depth: DEPTH,
+        candidates: &candidates,
+        current,
+    };
+    claim(&demand).expect("nodes with a capacity")
+}
+
+/// The most partitions that two nodes share, against the mean of all pairs.
+fn worst_pair(nodes: u64, lists: &[Vec<NodeId>]) -> f64 {
+    let pairs = (0..nodes).flat_map(|one| (0..one).map(move |other| [one, other].map(NodeId)));
+    let shared = |pair: [NodeId; 2]| {
+        let has_both = |list: &&Vec<NodeId>| pair.iter().all(|node| list.contains(node));
+        lists.iter().filter(has_both).count()
+    };
+    let shared: Vec<usize> = pairs.map(shared).collect();
+    (shared.iter().max().unwrap() * shared.len()) as f64 / shared.iter().sum::<usize>() as f64
+}
+
+#[test]
+fn no_two_nodes_of_a_first_layout_share_far_more_partitions_than_others() {
+    for nodes in 4..=16 {
+        let worst = worst_pair(nodes, &layout(nodes, &[]));
+        assert!(worst <= 1.1, "{worst} with {nodes} nodes");
+    }
+}
+
+#[test]
+fn nor_do_two_of_a_cluster_that_has_grown_one_node_at_a_time() {
+    let mut lists = layout(3, &[]);
+    for nodes in 4..=16 {
+        lists = layout(nodes, &lists);
+        let worst = worst_pair(nodes, &lists);
+        assert!(worst <= 1.1, "{worst} with {nodes} nodes");
+    }
+}
