@@ -105,6 +105,11 @@ async fn a_new_node_takes_the_place_of_an_old_one_while_clients_write() {
         "{plan}"
     );
     operate(&cluster, &["commit", "--wait"]).await;
+    let transfers = operate(&cluster, &["transfers"]).await;
+    assert!(
+        transfers.contains("epoch 2, no change under way"),
+        "{transfers}"
+    );
     let history = operate(&cluster, &["history"]).await;
     assert!(history.contains("node-4 joined, node-1 left"), "{history}");
     let members = operate(&cluster, &["status"]).await;
