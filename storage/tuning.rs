@@ -82,7 +82,10 @@ const OPEN_TABLES_MIN: u32 = 20;
 /// where that is missing: else it goes on behind the gap (`findings/rocksdb-recovers-behind-a-gap.sh`).
 pub(crate) fn database(chains_logs: bool) -> Result<Options, rocksdb::Error> {
     // The bindings have no methods for these. The strict one lets the pieces of a table wait for each other.
-    let named = format!("strict_bytes_per_sync=true;track_and_verify_wals={chains_logs}");
+    // What a start recovers from the log is flushed: replies count it as synced.
+    let named = format!(
+        "strict_bytes_per_sync=true;avoid_flush_during_recovery=false;track_and_verify_wals={chains_logs}"
+    );
     let mut options = Options::default().get_options_from_string(named)?;
     options.create_if_missing(true);
     options.create_missing_column_families(true);
