@@ -1,9 +1,24 @@
-//! The medians of all rounds, as a table in Markdown.
+//! The medians of all rounds, as a table in Markdown. Ratios against the first store are in brackets.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use crate::load::{Load, Outcome};
+
+type Figure = fn(&Outcome) -> f64;
+
+/// The figure of each column, and its decimals.
+const COLUMNS: [(Figure, usize); 6] = [
+    (|outcome| outcome.per_second, 0),
+    (|outcome| ms_at(outcome, 0.5), 2),
+    (|outcome| ms_at(outcome, 0.99), 1),
+    (|outcome| ms_at(outcome, 0.999), 1),
+    (
+        |outcome| outcome.cpu.as_secs_f64() * 1e6 / outcome.latencies_us.len() as f64,
+        1,
+    ),
+    (|outcome| outcome.memory_bytes as f64 / 1e6, 0),
+];
 
 /// The outcomes of each load, by store in the order of their start.
 #[derive(Default)]
@@ -24,7 +39,7 @@ impl Report {
     }
 
     /// The median of a figure.
-    pub fn median(&self, store: &'static str, load: Load, figure: fn(&Outcome) -> f64) -> f64 {
+    pub fn median(&self, store: &'static str, load: Load, figure: Figure) -> f64 {
         let outcomes = self
             .outcomes
             .get(&(load, store))
@@ -42,8 +57,8 @@ impl Report {
 
     pub fn table(&self) -> String {
         let mut table = String::from(
-            "| load | store | operations/s | ratio | p50 ms | p99 ms | p99.9 ms | CPU µs/op | memory MB |\n\
-             |---|---|---|---|---|---|---|---|---|\n",
+            "| load | store | operations/s | p50 ms | p99 ms | p99.9 ms | CPU µs/op | memory MB |\n\
+             |---|---|---|---|---|---|---|---|\n",
         );
         for load in crate::LOADS {
             for store in &self.stores {
@@ -59,19 +74,19 @@ impl Report {
             connections,
             depth,
         } = load;
-        let median = |figure| self.median(store, load, figure);
-        let per_second = median(|outcome| outcome.per_second);
-        let first = self.median(self.stores[0], load, |outcome| outcome.per_second);
+        let cells = COLUMNS.map(|(figure, decimals)| {
+            let [own, first] =
+                [store, self.stores[0]].map(|store| self.median(store, load, figure));
+            match store == self.stores[0] {
+                true => format!("{own:.decimals$}"),
+                false => format!("{own:.decimals$} ({:.2})", own / first),
+            }
+        });
         // A string takes every write.
         let _ = writeln!(
             table,
-            "| {request} {connections} × {depth} | {store} | {per_second:.0} | {:.2} | {:.2} | {:.2} | {:.2} | {:.1} | {:.0} |",
-            per_second / first,
-            median(|outcome| ms_at(outcome, 0.5)),
-            median(|outcome| ms_at(outcome, 0.99)),
-            median(|outcome| ms_at(outcome, 0.999)),
-            median(|outcome| outcome.cpu.as_secs_f64() * 1e6 / outcome.latencies_us.len() as f64),
-            median(|outcome| outcome.memory_bytes as f64 / 1e6),
+            "| {request} {connections} × {depth} | {store} | {} |",
+            cells.join(" | ")
         );
     }
 }
