@@ -47,6 +47,7 @@ impl NodeParts {
             node,
             round: millis(self.options.config.repair.hint_round_ms),
             bounds: hint_bounds(&self.options.config),
+            move_rest_factor: self.options.config.repair.move_rest_factor,
             room: self.hint_room.clone(),
             ledger: Arc::clone(&self.hint_ledger),
             handed_on: Arc::clone(&handed_on),

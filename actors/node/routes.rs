@@ -43,13 +43,14 @@ impl Routes<'_> {
     /// A router with a handler for every message of the table that does not take the hot path.
     pub fn router(&self) -> Result<Router, MissingHandler> {
         let mut router = Router::default();
-        self.buckets().routes(&mut router);
+        let layouts = self.layouts();
+        self.buckets(layouts.clone()).routes(&mut router);
         let lists = Arc::default();
         self.lists(&lists).routes(&mut router);
         self.status(lists).routes(&mut router);
         ring_routes(&mut router, &self.shards.unknown.buckets);
         founding_routes(&mut router, &self.options.config);
-        self.layouts().routes(&mut router);
+        layouts.routes(&mut router);
         let node = self.identity.node;
         RingActor::routes(node, &self.mailboxes.ring.address(), &mut router);
         HintStoreActor::routes(node, &self.mailboxes.hints.address(), &mut router);
@@ -74,6 +75,7 @@ impl Routes<'_> {
             round: millis(self.options.config.repair.compare_round_ms),
             write_life: millis(self.options.config.repair.write_life_ms),
             scrub_bytes_per_second: self.options.config.repair.scrub_bytes_per_second,
+            move_rest_factor: self.options.config.repair.move_rest_factor,
             forgettable: self.forgettable.clone(),
             scrubbed: Arc::clone(&self.scrubbed),
             unreadable: Arc::default(),
@@ -89,9 +91,9 @@ impl Routes<'_> {
         }
     }
 
-    fn buckets(&self) -> BucketAdmin {
+    fn buckets(&self, layouts: LayoutAdmin) -> BucketAdmin {
         BucketAdmin {
-            layouts: self.layouts(),
+            layouts,
             source: BucketSource {
                 peers: self.peers.clone(),
                 ring: self.shards.ring.clone(),

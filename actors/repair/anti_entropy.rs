@@ -53,6 +53,8 @@ pub struct AntiEntropyParts {
     pub write_life: Duration,
     /// The rate at which all records are read again.
     pub scrub_bytes_per_second: u64,
+    /// The rests of a planned move, against those of a rebuild.
+    pub move_rest_factor: u32,
     /// What may be forgotten: written here, read by the scrub.
     pub forgettable: Snapshot<SliceClocks>,
     /// The origins that records wait for: written by the scrub, and taken here.

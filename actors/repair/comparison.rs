@@ -118,7 +118,7 @@ impl AntiEntropyParts {
 
     fn pace(&self) -> CopyPace {
         match self.shards.ring.read().only_moves() && !self.rebuild.is_new() {
-            true => CopyPace::patient(),
+            true => CopyPace::patient(self.move_rest_factor),
             false => CopyPace::default(),
         }
     }

@@ -45,6 +45,8 @@ pub struct HintStoreParts {
     pub round: Duration,
     /// The most bytes of hints.
     pub bounds: HintBounds,
+    /// The rests while records are handed on, against those of a rebuild.
+    pub move_rest_factor: u32,
     /// The room for more hints, which the replicas read.
     pub room: Snapshot<HintRoom>,
     /// The count and the deliveries, which everybody reads.

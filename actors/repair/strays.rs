@@ -47,7 +47,10 @@ impl HintStoreParts {
             if !is_due(view, done, self.may_stand_in()) {
                 continue;
             }
-            match self.hand_on_all(&mut CopyPace::patient()).await {
+            match self
+                .hand_on_all(&mut CopyPace::patient(self.move_rest_factor))
+                .await
+            {
                 Ok(all @ Delivered { tried, delivered }) => {
                     log(all);
                     done = (tried == delivered).then_some(view);

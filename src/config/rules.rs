@@ -67,7 +67,7 @@ pub enum Rule {
 }
 
 /// The rule of every setting, in the order of `default.toml`.
-pub(super) const RULES: [(&str, Rule); 43] = [
+pub(super) const RULES: [(&str, Rule); 44] = [
     ("node.id", Rule::Between(1, i64::MAX)),
     ("node.client", Rule::AddressOrEmpty),
     ("node.bridge", Rule::AddressOrEmpty),
@@ -124,6 +124,7 @@ pub(super) const RULES: [(&str, Rule); 43] = [
     ),
     ("repair.hint_bytes_max", Rule::Between(0, DISK_BYTES_MAX)),
     ("repair.slow_request_ms", Rule::Between(1, TIME_MS_MAX)),
+    ("repair.move_rest_factor", Rule::Between(0, 100)),
     ("lww.max_offset_ms", Rule::Between(1, TIME_MS_MAX)),
     ("supervision.restarts_max", Rule::Between(0, 1_000_000)),
     (

@@ -224,6 +224,8 @@ pub struct RepairSection {
     pub scrub_bytes_per_second: u64,
     /// The wait of a client that slows repairs down.
     pub slow_request_ms: u32,
+    /// The rests of a planned move beside clients, against those of a rebuild.
+    pub move_rest_factor: u32,
 }
 
 /// The timestamps of last-writer-wins buckets.

@@ -31,9 +31,6 @@ const RISE_MIN: Duration = Duration::from_micros(100);
 /// The longest rest of an urgent copy. A longer step has mostly waited for network or disk, which has cost clients nothing.
 const REST_MAX: Duration = Duration::from_millis(2);
 
-/// A copy without urgency rests so many times longer: several nodes copy at once in a change of the layout.
-const PATIENCE: u32 = 4;
-
 /// There are clients if so many requests come in this time. A health check alone slows nothing down.
 const WINDOW_REQUESTS: u64 = 10;
 const WINDOW: Duration = Duration::from_millis(250);
@@ -83,10 +80,11 @@ impl Default for CopyPace {
 }
 
 impl CopyPace {
-    /// The pace of a planned move, and of handing records on.
-    pub fn patient() -> Self {
+    /// The pace of a planned move, and of handing records on. Its rests are so many times those of an urgent copy: several
+    /// nodes copy at once in a change of the layout.
+    pub fn patient(patience: u32) -> Self {
         Self {
-            patience: PATIENCE,
+            patience,
             ..Self::default()
         }
     }
@@ -209,6 +207,8 @@ mod tests {
     fn a_patient_copy_rests_longer() {
         let end = Moment::default().after(REST_MAX);
         let rest = |mut pace: CopyPace| pace.observe(CopyStep::default(), end);
-        assert!(rest(CopyPace::patient()) > rest(CopyPace::default()));
+        assert_eq!(rest(CopyPace::default()), REST_MAX);
+        assert_eq!(rest(CopyPace::patient(10)), REST_MAX * 10);
+        assert_eq!(rest(CopyPace::patient(0)), Duration::ZERO);
     }
 }
