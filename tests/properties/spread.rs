@@ -30,7 +30,8 @@ fn worst_pair(nodes: u64, lists: &[Vec<NodeId>]) -> f64 {
         lists.iter().filter(has_both).count()
     };
     let shared: Vec<usize> = pairs.map(shared).collect();
-    (shared.iter().max().unwrap() * shared.len()) as f64 / shared.iter().sum::<usize>() as f64
+    let most = shared.iter().max().expect("two nodes");
+    (most * shared.len()) as f64 / shared.iter().sum::<usize>() as f64
 }
 
 #[test]
