@@ -32,11 +32,40 @@ impl Connect for TcpConnect {
             // Frames are joined before they are written, so a small packet is complete. With Nagle's
             // algorithm it could wait 40 ms for an acknowledgement.
             stream.set_nodelay(true)?;
+            // Else the kernel keeps sending the requests of a closed connection, and a write that was repeated elsewhere
+            // may arrive a minute later (decision 66).
+            stream.set_zero_linger()?;
             let (read, write) = stream.into_split();
             Ok(Streams {
                 read: Box::new(read),
                 write: Box::new(write),
             })
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use tokio::io::AsyncWriteExt;
+    use tokio::net::TcpListener;
+    use tokio::time::timeout;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_closed_connection_drops_the_bytes_that_have_not_arrived() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let endpoint = listener.local_addr().unwrap().to_string();
+        let mut streams = TcpConnect.connect(&endpoint).await.unwrap();
+        let (mut node, _) = listener.accept().await.unwrap();
+        let (bytes, wait) = (vec![0; 1 << 20], Duration::from_millis(100));
+        while let Ok(written) = timeout(wait, streams.write.write_all(&bytes)).await {
+            written.unwrap();
+        }
+        drop(streams);
+        let read = tokio::io::copy(&mut node, &mut tokio::io::sink()).await;
+        assert_eq!(read.unwrap_err().kind(), io::ErrorKind::ConnectionReset);
     }
 }
