@@ -189,11 +189,13 @@ pub enum PlantedBug {
     StopAtTheDamaged = 88,
     /// The context of a put covers the obsolete dots of other clients, without what their writes have replaced.
     CoverTheWritesOfOthers = 89,
+    /// A forwarded write is coordinated however long it was in flight.
+    TakeALateForward = 90,
 }
 
 impl PlantedBug {
     /// Every bug with its name.
-    pub const ALL: [(&'static str, Self); 89] = [
+    pub const ALL: [(&'static str, Self); 90] = [
         ("acknowledge-before-write", Self::AcknowledgeBeforeWrite),
         ("skip-the-overlay", Self::SkipTheOverlay),
         ("reuse-an-origin", Self::ReuseAnOrigin),
@@ -289,6 +291,7 @@ impl PlantedBug {
         ("wait-for-the-removed", Self::WaitForTheRemoved),
         ("stop-at-the-damaged", Self::StopAtTheDamaged),
         ("cover-the-writes-of-others", Self::CoverTheWritesOfOthers),
+        ("take-a-late-forward", Self::TakeALateForward),
     ];
 
     /// The bug with this name.

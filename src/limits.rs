@@ -122,6 +122,10 @@ pub const REPLY_TRAVEL_TIME: Duration = Duration::from_millis(10);
 /// The divisor that bounds this time for a short request: of 50 ms it keeps 45.
 pub const REPLY_TRAVEL_SHARE: u32 = 10;
 
+/// The time after its deadline in which a forwarded write is still taken. Two nodes measure its age, and they know the
+/// time of the cluster only to within half of a round trip.
+pub const FORWARD_AGE_TOLERANCE: Duration = Duration::from_millis(500);
+
 /// The most bytes held by the operations of one coordinator: values to be written, and records read for
 /// clients that still wait.
 pub const OPERATION_BYTES_MAX: usize = 128 * 1024 * 1024;

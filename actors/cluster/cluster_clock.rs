@@ -18,6 +18,11 @@ pub struct ClusterClock {
 }
 
 impl ClusterClock {
+    /// The time that a message was in flight.
+    pub fn age_ms(&self, sent: WallTime) -> u64 {
+        self.now().0.saturating_sub(sent.0)
+    }
+
     /// The time now.
     pub fn now(&self) -> WallTime {
         let (now, wall) = (self.clock.now(), self.clock.wall());

@@ -1,8 +1,9 @@
 //! The session of a peer: its requests go to the replicas and coordinators of this node.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use cartwheel::coordination::{ClientRequest, Demand};
+use cartwheel::coordination::{ClientRequest, Demand, check_forwarded_write};
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::limits::{BACKGROUND_CREDITS, EXTENSION_CREDITS};
 use cartwheel::message::client::RequestError;
@@ -220,12 +221,12 @@ impl PeerSession {
     }
 
     fn forwards(&self, frame: &Frame, requests: &mut RequestBatch<'_>) {
-        let Some(Forward { items }) = self.decoded::<Forward>(frame) else {
+        let Some(Forward { sent, items }) = self.decoded::<Forward>(frame) else {
             return;
         };
-        let mut refused = Vec::new();
+        let (age_ms, mut refused) = (self.services.cluster_clock.age_ms(sent), Vec::new());
         for item in items {
-            match self.forwarded(&item) {
+            match self.forwarded(&item, age_ms) {
                 Ok(request) => requests.push(request),
                 Err(error) => refused.push(ForwardedItem {
                     operation: item.operation,
@@ -238,8 +239,15 @@ impl PeerSession {
         }
     }
 
-    fn forwarded(&self, item: &ForwardItem) -> Result<ClientRequest<ReplyTo>, RequestError> {
+    fn forwarded(
+        &self,
+        item: &ForwardItem,
+        age_ms: u64,
+    ) -> Result<ClientRequest<ReplyTo>, RequestError> {
         let demand = Demand::decode(item.kind, &item.body)?;
+        if demand.is_write() {
+            check_forwarded_write(age_ms, Duration::from_millis(item.remaining_ms.into()))?;
+        }
         let shards = &self.services.shards;
         if shards.ring.current().bucket(demand.bucket()).is_err() {
             self.services.sync_buckets(self.peer);

@@ -71,7 +71,7 @@ impl Services {
 
     /// Refuses records that were sent too long ago.
     pub fn check_age(&self, sent: WallTime) -> Result<(), ReplicaError> {
-        let age_ms = self.cluster_clock.now().0.saturating_sub(sent.0);
+        let age_ms = self.cluster_clock.age_ms(sent);
         let life_ms = self.record_life.as_millis() as u64;
         match age_ms > life_ms && !failpoints::is_planted(PlantedBug::CloseWithoutTheFence) {
             true => Err(ReplicaError::Late { age_ms, life_ms }),

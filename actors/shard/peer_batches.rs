@@ -82,7 +82,7 @@ impl PeerBatch {
             link,
             forwards,
             |item| item.body.len(),
-            |items| Forward { items },
+            |items| Forward { sent, items },
         )
     }
 }

@@ -3,13 +3,30 @@
 use std::time::Duration;
 
 use super::machine::Coordinator;
-use crate::limits::{REPLY_TRAVEL_SHARE, REPLY_TRAVEL_TIME};
+use crate::failpoints::{self, PlantedBug};
+use crate::limits::{FORWARD_AGE_TOLERANCE, REPLY_TRAVEL_SHARE, REPLY_TRAVEL_TIME};
+use crate::message::client::RequestError;
 use crate::time::Moment;
 
 /// The time that a node has for a request whose sender waits for `remaining`: the reply has to arrive
 /// before the sender gives up, so its travel time is subtracted.
 pub fn time_to_answer(remaining: Duration) -> Duration {
     remaining - REPLY_TRAVEL_TIME.min(remaining / REPLY_TRAVEL_SHARE)
+}
+
+/// Refuses a forwarded write that was in flight for longer than its client waits (decision 66).
+///
+/// If the sender still waits for the refusal, the write is not late, and the clocks of the two nodes differ.
+pub fn check_forwarded_write(age_ms: u64, remaining: Duration) -> Result<(), RequestError> {
+    let offset_ms = age_ms.saturating_sub(remaining.as_millis() as u64);
+    let limit_ms = FORWARD_AGE_TOLERANCE.as_millis() as u64;
+    match offset_ms > limit_ms && !failpoints::is_planted(PlantedBug::TakeALateForward) {
+        true => Err(RequestError::ClockOff {
+            offset_ms,
+            limit_ms,
+        }),
+        false => Ok(()),
+    }
 }
 
 impl<C> Coordinator<C> {
@@ -25,6 +42,19 @@ impl<C> Coordinator<C> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_forwarded_write_is_taken_until_half_a_second_after_its_deadline() {
+        let remaining = Duration::from_secs(2);
+        assert_eq!(check_forwarded_write(0, remaining), Ok(()));
+        assert_eq!(check_forwarded_write(2500, remaining), Ok(()));
+        let (offset_ms, limit_ms) = (501, 500);
+        let late = RequestError::ClockOff {
+            offset_ms,
+            limit_ms,
+        };
+        assert_eq!(check_forwarded_write(2501, remaining), Err(late));
+    }
 
     #[test]
     fn a_reply_has_time_to_travel_and_a_short_request_keeps_nine_tenths_of_its_time() {

@@ -45,7 +45,7 @@ mod step;
 mod stopwatch;
 mod write;
 
-pub use deadline::time_to_answer;
+pub use deadline::{check_forwarded_write, time_to_answer};
 pub use effect::Effect;
 pub use handoff::{Known, Missed};
 pub use machine::Coordinator;

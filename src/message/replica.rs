@@ -98,6 +98,8 @@ pub struct ReplicaGot {
 /// Client requests for another node to coordinate. They are never forwarded again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Forward {
+    /// The time of the cluster when it was sent: a write that arrives after its deadline is refused.
+    pub sent: WallTime,
     /// The requests.
     pub items: Vec<ForwardItem>,
 }

@@ -24,7 +24,11 @@ enum Shown {
 use Shown::{By, In};
 
 /// Each bug, and what shows it soonest.
-const BUGS: [(PlantedBug, Shown); 89] = [
+const BUGS: [(PlantedBug, Shown); 90] = [
+    (
+        PlantedBug::TakeALateForward,
+        In(cases::retries::of_a_forward_that_is_stalled),
+    ),
     (
         PlantedBug::CoverTheWritesOfOthers,
         In(cases::deletes::before_a_put_of_another_client),

@@ -171,7 +171,7 @@ pub enum RequestError {
         /// The node's limit.
         limit: u64,
     },
-    /// The clock is too far off for this node to stamp last-writer-wins versions.
+    /// The clock is too far off for this node to stamp last-writer-wins versions, or to forward a write.
     #[error("this node's clock is {offset_ms} ms off, over the limit of {limit_ms}")]
     ClockOff {
         /// The offset.

@@ -111,7 +111,13 @@ fn forwards() -> Vec<Example> {
         outcome,
     };
     vec![
-        request("one put", Forward { items: vec![item] }),
+        request(
+            "one put",
+            Forward {
+                sent: WallTime(1_800_000_000_000),
+                items: vec![item],
+            },
+        ),
         reply::<Forward>(
             "done, and refused",
             Forwarded {

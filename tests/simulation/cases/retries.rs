@@ -1,9 +1,11 @@
 //! A put that times out and is sent again to another node, and what covers it then: the first
 //! attempt stays on the disk of the node that was cut off.
 
+use cartwheel::limits::GHOSTS_MAX;
 use cartwheel_client::Context;
 use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, links, millis, secs};
 
+use super::keys::of_the_first_three;
 use super::without_repair;
 
 /// The value is deleted with the context of a read.
@@ -34,6 +36,42 @@ pub fn of_a_kept_value(seed: u64) -> Simulation {
         retry(&cluster).await?;
         look_again(&cluster).await
     })
+}
+
+/// The first attempt is on its way from node 4 to an owner until the record has forgotten its id. The checker allows a value
+/// to come back then, since an attempt may be on a disk; this one is on none.
+pub fn of_a_forward_that_is_stalled(seed: u64) -> Simulation {
+    let stalled = links(&[4], &[1, 2, 3]);
+    Simulation::from_seed(seed)
+        .nodes(4)
+        .named("a forwarded write that arrives after its deadline")
+        .client("alice", |cluster| async move {
+            let key = of_the_first_three(4);
+            let (far, near) = (
+                cluster.client_of([4], 0).await,
+                cluster.client_of([3], 4).await,
+            );
+            let (far, near) = (far.bucket(), near.bucket());
+            cluster.until(secs(2)).await;
+            let request = far.new_request_id();
+            let put = far.put(&key, "milk").request_id(request).first_attempt();
+            let _ = put.timeout(millis(500)).await;
+            let mut seen = near.put(&key, "milk").request_id(request).await?.context;
+            for number in 0..=GHOSTS_MAX {
+                seen = near
+                    .put(&key, format!("{number} eggs"))
+                    .context(seen)
+                    .await?
+                    .context;
+            }
+            cluster.until(secs(6)).await;
+            match near.get(&key).r(3).await?.values.len() {
+                1 => Ok(()),
+                values => Err(format!("{values} values: the replaced one is back").into()),
+            }
+        })
+        .at(millis(1_990), Fault::Stall(stalled.clone()))
+        .at(secs(5), Fault::Unstall(stalled))
 }
 
 /// Node 1 is cut off from before the first attempt until everything else is done.

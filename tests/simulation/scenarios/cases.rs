@@ -244,6 +244,13 @@ fn a_retried_value_stays_replaced_when_the_node_with_the_first_attempt_is_back()
 }
 
 #[test]
+fn a_forwarded_write_that_arrives_after_its_deadline_brings_no_value_back() {
+    cases::retries::of_a_forward_that_is_stalled(1)
+        .run()
+        .assert_clean();
+}
+
+#[test]
 fn both_attempts_of_a_retried_put_are_one_value_when_they_meet() {
     for seed in 1..=4 {
         let report = cases::retries::of_a_kept_value(seed).run();
