@@ -11,7 +11,7 @@ use cartwheel::message::client::{
     Cluster, ClusterDescription, ClusterMember, LayoutCommit, LayoutHistory, LayoutPlan,
     LayoutStage, MemberChange, PlannedLayout, RequestError, StagedChange,
 };
-use cartwheel::message::layout::{LayoutPropose, LayoutPull, LayoutPush};
+use cartwheel::message::layout::{LayoutPropose, LayoutPull, LayoutPush, LayoutRemove};
 use cartwheel::node::NodeId;
 use cartwheel::ring::{DataLoss, Reports, Ring};
 use cartwheel::time::Moment;
@@ -20,7 +20,7 @@ use tokio::sync::Mutex;
 use super::flatten;
 use super::partition_size::partition_bytes;
 use crate::bridge::{Peers, Router};
-use crate::cluster::{Follow, Members, RingActor, VOTE_TIMEOUT};
+use crate::cluster::{ClusterClock, Follow, Members, RingActor, VOTE_TIMEOUT};
 use crate::runtime::{Clock, EntropySource, RangeReader, Snapshot};
 use crate::shard::ShardDispatcher;
 
@@ -45,6 +45,8 @@ pub struct LayoutAdmin {
     pub ranges: Addr<RangeReader>,
     /// Time.
     pub clock: Arc<dyn Clock>,
+    /// The time of the cluster, by which a removal expires.
+    pub cluster_clock: ClusterClock,
     /// Held from the check of a command until the member list has it: two removals may each leave a copy, and both none.
     pub deciding: Arc<Mutex<()>>,
 }
@@ -53,13 +55,19 @@ impl LayoutAdmin {
     /// Adds the handlers.
     pub fn routes(self, router: &mut Router) {
         let admin = self.clone();
-        router.route(move |Cluster { change }| admin.clone().cluster(change));
+        router.route_within(move |Cluster { change }, wait| {
+            admin.clone().cluster_or_remove(change, wait)
+        });
         let admin = self.clone();
         router.route(move |_: LayoutPlan| admin.clone().describe_plan());
         let admin = self.clone();
         router.route(move |LayoutCommit { without }| admin.clone().commit(without));
         let admin = self.clone();
-        router.route(move |LayoutStage { change }| admin.clone().stage(change));
+        router.route_within(move |LayoutStage { change }, wait| {
+            admin.clone().stage_or_remove(change, wait)
+        });
+        let admin = self.clone();
+        router.route_within(move |command: LayoutRemove, wait| admin.clone().remove(command, wait));
         let ring = self.ring.clone();
         router.route(move |_: LayoutHistory| {
             let history = ring.read().layout().state().epoch.history.clone();
@@ -107,7 +115,10 @@ impl LayoutAdmin {
     }
 
     /// Stages a change, if that suits what the members that reply know of it.
-    async fn stage(self, change: StagedChange) -> Result<ClusterDescription, RequestError> {
+    pub(super) async fn stage(
+        self,
+        change: StagedChange,
+    ) -> Result<ClusterDescription, RequestError> {
         self.exchange_members().await?;
         let rebuilding = match change {
             StagedChange::Replace {
@@ -165,7 +176,7 @@ impl LayoutAdmin {
         self.exchange_members().await
     }
 
-    async fn cluster(
+    pub(super) async fn cluster(
         self,
         change: Option<MemberChange>,
     ) -> Result<ClusterDescription, RequestError> {

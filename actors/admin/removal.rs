@@ -1,27 +1,117 @@
-//! The state of the other owners' stores, before a lost member is removed.
+//! Removals of lost members: who checks them, and the state of the other owners' stores.
 
 use std::time::Duration;
 
-use cartwheel::membership::PHI_DOWN;
+use cartwheel::coordination::check_forwarded_write;
+use cartwheel::membership::{MemberState, PHI_DOWN};
+use cartwheel::message::client::{ClusterDescription, MemberChange, RequestError, StagedChange};
 use cartwheel::message::hello::StoreState;
+use cartwheel::message::layout::{LayoutRemove, Removal};
 use cartwheel::message::tree::TreeRoots;
 use cartwheel::node::NodeId;
 use futures::future::join_all;
 
-use super::layout::LayoutAdmin;
+use super::layout::{LayoutAdmin, refused};
+use crate::bridge::CallError;
 
 /// Far less than an attempt of a client, so that a silent member fails no command.
 const REPLY_TIMEOUT: Duration = Duration::from_millis(500);
 
+type Reply = Result<ClusterDescription, RequestError>;
+
 impl LayoutAdmin {
-    /// The members beside a lost one that are up, and don't reply that their stores are complete.
-    pub(super) async fn rebuilding(&self, lost: NodeId) -> Vec<NodeId> {
+    pub(super) async fn cluster_or_remove(
+        self,
+        change: Option<MemberChange>,
+        wait: Duration,
+    ) -> Reply {
+        match change.filter(|change| change.state == MemberState::Removed) {
+            Some(MemberChange { node, .. }) => self.forward(node, Removal::Plain, wait).await,
+            None => self.cluster(change).await,
+        }
+    }
+
+    pub(super) async fn stage_or_remove(self, change: StagedChange, wait: Duration) -> Reply {
+        let (node, removal) = match change {
+            StagedChange::RemoveWithData { node } => (node, Removal::WithData),
+            StagedChange::Replace { old, new, is_lost } if is_lost => {
+                (old, Removal::Replace { new })
+            }
+            change => return self.stage(change).await,
+        };
+        self.forward(node, removal, wait).await
+    }
+
+    /// Hands a removal to the member that checks all of them. Two nodes that each checked one could both pass.
+    async fn forward(self, node: NodeId, removal: Removal, wait: Duration) -> Reply {
+        let (checker, sent) = (self.checker(node), self.cluster_clock.now());
+        let command = LayoutRemove {
+            node,
+            removal,
+            sent,
+        };
+        let reply = self.peers.call_within(checker, command, wait).await;
+        reply.map_err(|error| match error {
+            // The outcome is open, so no other member gets the command.
+            CallError::Unreachable { .. } | CallError::TimedOut { .. } => {
+                RequestError::no_reply_within(wait)
+            }
+            error => error.into_refusal(),
+        })
+    }
+
+    /// Checks a removal at this node, and carries it out. A late one may name a member that is back.
+    pub(super) async fn remove(self, command: LayoutRemove, wait: Duration) -> Reply {
+        let age_ms = self.cluster_clock.age_ms(command.sent);
+        check_forwarded_write(age_ms, wait).map_err(|error| refused(&error))?;
+        let (node, state) = (command.node, MemberState::Removed);
+        let (old, is_lost) = (node, true);
+        match command.removal {
+            Removal::Plain => self.cluster(Some(MemberChange { node, state })).await,
+            Removal::WithData => self.stage(StagedChange::RemoveWithData { node }).await,
+            Removal::Replace { new } => {
+                self.stage(StagedChange::Replace { old, new, is_lost })
+                    .await
+            }
+        }
+    }
+
+    /// The first member that is connected and knows the layout, or else this node.
+    fn checker(&self, lost: NodeId) -> NodeId {
+        let is_connected = |node| self.peers.link(node).is_some_and(|link| link.is_up());
+        let is_ready = |node| node == self.node || is_connected(node) && self.has_this_layout(node);
+        let first = self
+            .up_beside(lost)
+            .into_iter()
+            .find(|node| is_ready(*node));
+        first.unwrap_or(self.node)
+    }
+
+    /// Whether a member has said that it follows this layout or a newer one. An older one names other owners.
+    fn has_this_layout(&self, node: NodeId) -> bool {
+        let (ring, gossip) = (self.ring.current(), self.members.current());
+        let published = gossip
+            .list()
+            .get(node)
+            .and_then(|member| member.published.as_ref());
+        published
+            .is_some_and(|own| own.profile.progress.turn() >= ring.layout().state().epoch.turn())
+    }
+
+    /// The members beside a lost one that are up, by id.
+    fn up_beside(&self, lost: NodeId) -> Vec<NodeId> {
         let (ring, gossip) = (self.ring.current(), self.members.current());
         let now = self.clock.now();
         let is_up = |node: &NodeId| *node != lost && gossip.phi(*node, now) < PHI_DOWN;
         let members = ring.layout().members().iter().map(|member| member.node);
-        let asked = members
-            .filter(is_up)
+        members.filter(is_up).collect()
+    }
+
+    /// The members beside a lost one that are up, and don't reply that their stores are complete.
+    pub(super) async fn rebuilding(&self, lost: NodeId) -> Vec<NodeId> {
+        let asked = self
+            .up_beside(lost)
+            .into_iter()
             .map(async |node| (!self.is_complete(node).await).then_some(node));
         join_all(asked).await.into_iter().flatten().collect()
     }

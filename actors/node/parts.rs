@@ -104,7 +104,9 @@ impl NodeParts {
         let members = members(&options, incarnation, mailboxes)?;
         let hint_ledger = Arc::default();
         let rebuild = rebuild(&options, &identity, &ring)?;
+        let clocks = Snapshot::new(None);
         let routes = Routes {
+            cluster_clock: cluster_clock(&options, &clocks),
             options: &options,
             mailboxes,
             extensions,
@@ -124,10 +126,9 @@ impl NodeParts {
         let router = routes.router()?;
         let anti_entropy = routes.anti_entropy();
         let (supervision, shards) = (routes.supervision, routes.shards);
-        let clocks = Snapshot::new(None);
         let services = Services {
             identity,
-            cluster_clock: cluster_clock(&options, &clocks),
+            cluster_clock: routes.cluster_clock,
             rebuild,
             record_life: millis(config.repair.write_life_ms) / 3,
             shards,

@@ -13,7 +13,7 @@ use crate::admin::{
     BucketAdmin, LayoutAdmin, ListAdmin, StatusAdmin, TransferAdmin, founding_routes, ring_routes,
 };
 use crate::bridge::{Links, MissingHandler, PeerIdentity, Peers, Router};
-use crate::cluster::{BucketSource, ClockWatch, GossipActor, Members, RingActor};
+use crate::cluster::{BucketSource, ClockWatch, ClusterClock, GossipActor, Members, RingActor};
 use crate::extension::Registered;
 use crate::repair::{AntiEntropyActor, AntiEntropyParts, HintStoreActor};
 use crate::runtime::{Board, Snapshot, StoreRebuild};
@@ -32,6 +32,7 @@ pub struct Routes<'a> {
     pub peer_states: Arc<PeerStates>,
     pub peers: Peers,
     pub members: Members,
+    pub cluster_clock: ClusterClock,
     pub hints: Arc<Board<HintLedger>>,
     pub forgettable: Snapshot<SliceClocks>,
     pub scrubbed: Arc<Board<Option<ScrubCounters>>>,
@@ -105,6 +106,7 @@ impl Routes<'_> {
     fn layouts(&self) -> LayoutAdmin {
         LayoutAdmin {
             deciding: Arc::default(),
+            cluster_clock: self.cluster_clock.clone(),
             node: self.identity.node,
             ring: self.shards.ring.clone(),
             ring_actor: self.mailboxes.ring.address(),

@@ -4,6 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::layout::agreement::Ballot;
 use crate::layout::{Epoch, LayoutState, Turn};
+use crate::node::NodeId;
+use crate::time::WallTime;
 
 /// Requests the newest layout that a node has saved.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,6 +23,31 @@ pub struct LayoutPush {
 pub struct LayoutPropose {
     /// The epoch.
     pub epoch: Epoch,
+}
+
+/// Hands the command of an operator to the member that checks all removals, one after the other.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LayoutRemove {
+    /// The lost member.
+    pub node: NodeId,
+    /// The command.
+    pub removal: Removal,
+    /// The time of the cluster when it was sent: one that arrives after its deadline is refused.
+    pub sent: WallTime,
+}
+
+/// How a lost member is given up.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Removal {
+    /// Only if other members have copies of all its keys.
+    Plain,
+    /// Also with the last copy of some keys.
+    WithData,
+    /// Like the first, and a new node takes over its partitions.
+    Replace {
+        /// The new node.
+        new: NodeId,
+    },
 }
 
 /// Asks a member of the epoch before for its promise to accept nothing older than a ballot.

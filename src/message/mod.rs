@@ -44,7 +44,7 @@ use client::{
 };
 use clock::{ClockQuery, ClockReading};
 use hello::{Hello, Welcome};
-use layout::{LayoutAccept, LayoutPrepare, LayoutPropose, LayoutPull, LayoutPush};
+use layout::{LayoutAccept, LayoutPrepare, LayoutPropose, LayoutPull, LayoutPush, LayoutRemove};
 use membership::{MembersPull, MembersPulled, MembersPush};
 use replica::{
     Forward, Forwarded, HintPull, HintsPulled, ReplicaGet, ReplicaGot, ReplicaList, ReplicaListed,

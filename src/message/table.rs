@@ -52,6 +52,7 @@ macro_rules! with_messages {
             88 LayoutAccept => Result<Ballot, Refused>: Node Cold Write;
             89 LayoutPropose => Epoch: Node Cold Write;
             90 LayoutPush => (): Node Cold Write;
+            91 LayoutRemove => ClusterDescription: Node Cold Write;
         }
     };
 }

@@ -13,15 +13,17 @@ use cartwheel::message::client::{
     TransferDescription, TransferWait, Transfers, TransfersDescription,
 };
 use cartwheel::message::layout::{
-    LayoutAccept, LayoutPrepare, LayoutPropose, LayoutPull, LayoutPush,
+    LayoutAccept, LayoutPrepare, LayoutPropose, LayoutPull, LayoutPush, LayoutRemove, Removal,
 };
 use cartwheel::node::NodeId;
+use cartwheel::time::WallTime;
 
 use super::{Example, reply, request};
 
 pub fn examples() -> Vec<Example> {
     let mut examples = of_clients();
     examples.extend(of_nodes());
+    examples.extend(removals());
     examples
 }
 
@@ -105,6 +107,27 @@ fn staged() -> Vec<Example> {
         request("a loss", stage(StagedChange::RemoveWithData { node })),
         request("nothing", stage(StagedChange::Clear)),
         reply::<LayoutStage>("one member, while a change is open", cluster()),
+    ]
+}
+
+fn removals() -> Vec<Example> {
+    let (node, new) = (NodeId(1), NodeId(4));
+    let sent = WallTime(1_800_000_000_000);
+    let remove = |label, removal| {
+        request(
+            label,
+            LayoutRemove {
+                node,
+                removal,
+                sent,
+            },
+        )
+    };
+    vec![
+        remove("a member", Removal::Plain),
+        remove("a loss", Removal::WithData),
+        remove("a successor", Removal::Replace { new }),
+        reply::<LayoutRemove>("one member, while a change is open", cluster()),
     ]
 }
 

@@ -86,7 +86,8 @@ pub fn with_a_last_copy_beside_a_wiped_owner(seed: u64) -> Simulation {
         .at_most(secs(120))
 }
 
-/// Three of five members are down, and an operator gives up all of them at once. A bucket with n = 3 can spare two.
+/// Three of five members are down, and operators at both others give up all of them at once. A bucket with n = 3 can spare
+/// two.
 pub fn with_three_removals_at_once(seed: u64) -> Simulation {
     Simulation::from_seed(seed)
         .nodes(NODES)
@@ -94,13 +95,22 @@ pub fn with_three_removals_at_once(seed: u64) -> Simulation {
         .configure(|config| config.ring.partitions = 8)
         .client("operator", |cluster| async move {
             cluster.until(secs(45)).await;
-            let client = cluster.client_of([4], 0).await;
-            let remove = async |node| {
-                let removal = StagedChange::RemoveWithData { node: NodeId(node) };
-                client.unrecorded().stage_layout(removal).await
-            };
-            let replies: [_; 3] = tokio::join!(remove(1), remove(2), remove(3)).into();
-            let refused: Vec<_> = replies.into_iter().filter_map(Result::err).collect();
+            let (one, other) = (
+                cluster.client_of([4], 0).await,
+                cluster.client_of([5], 0).await,
+            );
+            let (one, other) = (one.unrecorded(), other.unrecorded());
+            let (node, state) = (NodeId(1), MemberState::Removed);
+            let with_data = |node| StagedChange::RemoveWithData { node: NodeId(node) };
+            let replies = tokio::join!(
+                other.cluster(Some(MemberChange { node, state })),
+                one.stage_layout(with_data(2)),
+                other.stage_layout(with_data(3)),
+            );
+            let refused: Vec<_> = <[_; 3]>::from(replies)
+                .into_iter()
+                .filter_map(Result::err)
+                .collect();
             match &refused[..] {
                 [one] if one.to_string().contains("let a new node join first") => Ok(()),
                 _ => Err(format!("one of them has to be refused: {refused:?}").into()),
@@ -108,6 +118,34 @@ pub fn with_three_removals_at_once(seed: u64) -> Simulation {
         })
         .at(secs(6), Fault::Crash(vec![1, 2, 3]))
         .at(secs(70), Fault::Restart(vec![1, 2, 3]))
+        .at_most(secs(120))
+}
+
+/// The command is on its way from node 4 to node 1 until the operator has given up on it.
+pub fn with_a_removal_that_is_stalled(seed: u64) -> Simulation {
+    let stalled = links(&[4], &[1]);
+    Simulation::from_seed(seed)
+        .nodes(NODES)
+        .named("a removal that arrives after its deadline")
+        .configure(|config| config.ring.partitions = 8)
+        .client("operator", |cluster| async move {
+            let client = cluster.client_of([4], 0).await;
+            cluster.until(secs(45)).await;
+            let (node, state) = (NodeId(3), MemberState::Removed);
+            let removal = Some(MemberChange { node, state });
+            let failed = client.unrecorded().cluster(removal).await.err();
+            failed.ok_or("the command was not stalled")?;
+            cluster.until(secs(60)).await;
+            let members = client.unrecorded().cluster(None).await?.members;
+            match members.iter().any(|member| member.state == state) {
+                true => Err("the late command has removed its member".into()),
+                false => Ok(()),
+            }
+        })
+        .at(secs(6), Fault::Crash(vec![3]))
+        .at(millis(44_990), Fault::Stall(stalled.clone()))
+        .at(secs(55), Fault::Unstall(stalled))
+        .at(secs(65), Fault::Restart(vec![3]))
         .at_most(secs(120))
 }
 
