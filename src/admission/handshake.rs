@@ -82,26 +82,27 @@ impl HandshakeCheck<'_> {
         }
     }
 
-    /// Any node of the cluster may join it, so an unknown one is welcome. One that was removed still is as long as
-    /// it owns data.
+    /// Any node of the cluster may join it, so an unknown one is welcome.
     fn check_node(&self, peer: NodeId) -> Result<(), RequestError> {
         if peer == self.node {
             return Err(self.refuses(format!("{peer} is its own id")));
         }
-        if self.layout.lineage().has_lost(peer) && !failpoints::is_planted(PlantedBug::AdmitTheLost)
-        {
+        if self.has_gone_on_without(peer) && !failpoints::is_planted(PlantedBug::AdmitTheLost) {
             return Err(RequestError::DeclaredLost {
                 node: peer,
                 by: self.node,
                 lineage: self.layout.lineage().ids(),
             });
         }
-        let state = self.members.get(peer).map(|member| member.command.state);
-        if state == Some(MemberState::Removed) && self.layout.member(peer).is_none() {
-            let cause = format!("{peer} was removed from the cluster; a new node needs a new id");
-            return Err(self.refuses(cause));
-        }
         Ok(())
+    }
+
+    /// A removed node is welcome as long as it owns data. Afterwards it has to end: under its old layout it would
+    /// acknowledge writes that no member ever gets.
+    fn has_gone_on_without(&self, peer: NodeId) -> bool {
+        let state = self.members.get(peer).map(|member| member.command.state);
+        let is_removed = state == Some(MemberState::Removed) && self.layout.member(peer).is_none();
+        is_removed || self.layout.lineage().has_lost(peer)
     }
 
     /// The error at the wrong listener, with the address of the right one.
@@ -299,7 +300,7 @@ mod tests {
     fn the_node_itself_and_removed_nodes_without_data_are_refused() {
         let own = 7_u128.to_be_bytes();
         let check = |peer| check(&hello(Some(&own), node(peer)), Door::Bridge);
-        for (peer, said) in [(1, "is its own id"), (9, "was removed from the cluster")] {
+        for (peer, said) in [(1, "is its own id"), (9, "was declared lost")] {
             let refused = check(peer).unwrap_err().to_string();
             assert!(refused.contains(&format!("node-{peer} {said}")));
         }

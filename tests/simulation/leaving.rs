@@ -92,6 +92,7 @@ fn a_write_survives_though_its_only_owner_left_while_it_was_cut_off() {
 fn a_node_that_is_declared_lost_holds_up_no_change() {
     forgetful(1)
         .named("a lost node")
+        .may_lose([5])
         .client("alice", |cluster| async move {
             for (name, r, w) in [("all", 1, 3), ("one", 3, 1)] {
                 let name = name.to_owned();
@@ -196,4 +197,11 @@ fn an_owner_that_is_not_rebuilt_yet_counts_as_no_copy_for_a_removal() {
 #[test]
 fn each_of_several_removals_at_once_is_checked_with_those_before() {
     leaving::with_three_removals_at_once(1).run().assert_clean();
+}
+
+#[test]
+fn a_removal_that_arrives_after_its_deadline_is_refused() {
+    leaving::with_a_removal_that_is_stalled(1)
+        .run()
+        .assert_clean();
 }

@@ -21,6 +21,7 @@ mod leaving;
 mod link_faults;
 mod lost_majorities;
 mod members;
+mod moves;
 mod peer_states;
 mod request_ids;
 mod same_seed;
