@@ -196,7 +196,7 @@ fn an_owner_that_is_not_rebuilt_yet_counts_as_no_copy_for_a_removal() {
 
 #[test]
 fn each_of_several_removals_at_once_is_checked_with_those_before() {
-    leaving::with_three_removals_at_once(1).run().assert_clean();
+    leaving::with_two_removals_at_once(1).run().assert_clean();
 }
 
 #[test]

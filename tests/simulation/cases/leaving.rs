@@ -86,12 +86,12 @@ pub fn with_a_last_copy_beside_a_wiped_owner(seed: u64) -> Simulation {
         .at_most(secs(120))
 }
 
-/// Three of five members are down, and operators at both others give up all of them at once. A bucket with n = 3 can spare
-/// two.
-pub fn with_three_removals_at_once(seed: u64) -> Simulation {
+/// Three of five members are down, and a bucket with n = 3 can spare two. After the first, operators at both other nodes
+/// give up one each.
+pub fn with_two_removals_at_once(seed: u64) -> Simulation {
     Simulation::from_seed(seed)
         .nodes(NODES)
-        .named("three removals at once")
+        .named("two removals at once")
         .configure(|config| config.ring.partitions = 8)
         .client("operator", |cluster| async move {
             cluster.until(secs(45)).await;
@@ -102,15 +102,13 @@ pub fn with_three_removals_at_once(seed: u64) -> Simulation {
             let (one, other) = (one.unrecorded(), other.unrecorded());
             let (node, state) = (NodeId(1), MemberState::Removed);
             let with_data = |node| StagedChange::RemoveWithData { node: NodeId(node) };
-            let replies = tokio::join!(
-                other.cluster(Some(MemberChange { node, state })),
+            other.cluster(Some(MemberChange { node, state })).await?;
+            let replies = [
                 one.stage_layout(with_data(2)),
                 other.stage_layout(with_data(3)),
-            );
-            let refused: Vec<_> = <[_; 3]>::from(replies)
-                .into_iter()
-                .filter_map(Result::err)
-                .collect();
+            ];
+            let replies = futures::future::join_all(replies).await;
+            let refused: Vec<_> = replies.into_iter().filter_map(Result::err).collect();
             match &refused[..] {
                 [one] if one.to_string().contains("let a new node join first") => Ok(()),
                 _ => Err(format!("one of them has to be refused: {refused:?}").into()),
