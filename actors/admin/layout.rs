@@ -163,10 +163,10 @@ impl LayoutAdmin {
             let loss = DataLoss::Refused {
                 rebuilding: &rebuilding,
             };
-            let checked = self
-                .ring
-                .read()
-                .check_removal(gossip.list(), change.node, loss);
+            let ring = self.ring.current();
+            ring.check_is_newest(gossip.list())
+                .map_err(|error| refused(&error))?;
+            let checked = ring.check_removal(gossip.list(), change.node, loss);
             checked.map_err(|error| refused(&error))?;
         }
         let changed = self.members.change_state(change.node, change.state).await;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use cartwheel::admission::is_shut_out;
 use cartwheel::coordination::{ClientRequest, Demand, check_forwarded_write};
-use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::limits::{BACKGROUND_CREDITS, EXTENSION_CREDITS};
 use cartwheel::message::client::RequestError;
 use cartwheel::message::frame::Frame;
@@ -82,8 +82,11 @@ impl PeerSession {
     fn take(&self, frames: &mut Vec<Frame>) {
         let shards = &self.services.shards;
         let ring = shards.ring.read();
-        let has_lost = ring.layout().lineage().has_lost(self.peer);
-        if has_lost && !failpoints::is_planted(PlantedBug::AdmitTheLost) {
+        if is_shut_out(
+            self.peer,
+            ring.layout(),
+            self.services.members.current().list(),
+        ) {
             // It hears why when it connects again.
             self.outbox.close();
             return frames.clear();

@@ -62,7 +62,7 @@ pub struct History {
     /// Every key that was asked for, but for those that no node takes.
     pub keys: BTreeSet<BucketKey>,
     /// The nodes that have heard that they were declared lost: they never serve again.
-    pub(crate) lost: BTreeSet<u64>,
+    pub lost: BTreeSet<u64>,
     /// The times in which owners lacked what they had acknowledged.
     pub damages: Vec<Damage>,
     /// What owners of buffered buckets have forgotten when they lost power.

@@ -4,7 +4,7 @@ use crate::failpoints::{self, PlantedBug};
 use crate::fixed_settings::FixedSettings;
 use crate::layout::Layout;
 use crate::limits::CLIENT_NAME_LEN_MAX;
-use crate::membership::{MemberList, MemberState};
+use crate::membership::MemberList;
 use crate::message::client::RequestError;
 use crate::message::frame::{Flags, Frame};
 use crate::message::hello::{Hello, Speaker};
@@ -33,6 +33,14 @@ pub struct HandshakeCheck<'a> {
     pub members: &'a MemberList,
     /// The settings that all nodes must share.
     pub settings: &'a FixedSettings,
+}
+
+/// Whether the cluster has gone on without a node, which then has to end: under its old layout it would acknowledge writes
+/// that no member gets, and hand on values that are deleted since. A removed node is welcome as long as it owns data.
+pub fn is_shut_out(node: NodeId, layout: &Layout, members: &MemberList) -> bool {
+    let is_removed = layout.member(node).is_none() && members.is_lost(node);
+    (is_removed || layout.lineage().has_lost(node))
+        && !failpoints::is_planted(PlantedBug::AdmitTheLost)
 }
 
 impl HandshakeCheck<'_> {
@@ -87,7 +95,7 @@ impl HandshakeCheck<'_> {
         if peer == self.node {
             return Err(self.refuses(format!("{peer} is its own id")));
         }
-        if self.has_gone_on_without(peer) && !failpoints::is_planted(PlantedBug::AdmitTheLost) {
+        if is_shut_out(peer, self.layout, self.members) {
             return Err(RequestError::DeclaredLost {
                 node: peer,
                 by: self.node,
@@ -95,14 +103,6 @@ impl HandshakeCheck<'_> {
             });
         }
         Ok(())
-    }
-
-    /// A removed node is welcome as long as it owns data. Afterwards it has to end: under its old layout it would
-    /// acknowledge writes that no member ever gets.
-    fn has_gone_on_without(&self, peer: NodeId) -> bool {
-        let state = self.members.get(peer).map(|member| member.command.state);
-        let is_removed = state == Some(MemberState::Removed) && self.layout.member(peer).is_none();
-        is_removed || self.layout.lineage().has_lost(peer)
     }
 
     /// The error at the wrong listener, with the address of the right one.
@@ -159,7 +159,7 @@ mod tests {
     use super::*;
     use crate::fixed_settings::SettingConflict;
     use crate::layout::{Epoch, LayoutState, Lineage, Member, Phase};
-    use crate::membership::{self, Life, Profile, ProfileVersion, PublishedProfile};
+    use crate::membership::{self, Life, MemberState, Profile, ProfileVersion, PublishedProfile};
     use crate::message::client::Status;
     use crate::message::encode;
     use crate::message::hello::StoreState;

@@ -95,8 +95,8 @@ impl Ring {
         }
     }
 
-    /// What is cleared or replaced depends on the current members: an old layout would undo the last change.
-    pub(super) fn check_is_newest(&self, list: &MemberList) -> Result<(), StageError> {
+    /// What is cleared, replaced or removed depends on the current members: an old layout would undo the last change.
+    pub fn check_is_newest(&self, list: &MemberList) -> Result<(), StageError> {
         let members = list.iter().filter(|member| !list.is_lost(member.node));
         let published = members.filter_map(|member| member.published.as_ref());
         let epochs = published.map(|own| own.profile.progress.view.epoch);

@@ -159,6 +159,7 @@ fn a_seed_names_the_members_that_have_moved() {
 fn links_to_a_removed_node_end() {
     let report = simulation(6)
         .named("a new node that is removed")
+        .may_lose([NEW.0])
         .client("operator", |cluster| async move {
             cluster.until(SOON).await;
             expect_known(&cluster).await?;

@@ -3,7 +3,7 @@
 use cartwheel::bucket::Bucket;
 use cartwheel::membership::MemberState;
 use cartwheel::node::NodeId;
-use cartwheel_simulation::{Fault, Simulation, links, millis, secs};
+use cartwheel_simulation::{Fault, MachineFault, Simulation, links, millis, secs};
 
 use crate::cases::keys::{of_the_first_three, two_of_the_first_three};
 use crate::cases::leaving::{self, NODES, change};
@@ -112,6 +112,30 @@ fn a_node_that_is_declared_lost_holds_up_no_change() {
         .at_most(secs(80))
         .run()
         .assert_clean();
+}
+
+/// The connections of a paused node stay open, so no handshake tells it.
+#[test]
+fn a_node_that_was_removed_during_a_pause_ends() {
+    let report = Simulation::from_seed(1)
+        .named("a removed node that was paused")
+        .nodes(4)
+        .may_lose([4])
+        .configure(|config| {
+            config.ring.partitions = 8;
+            config.gossip.round_ms = 100;
+        })
+        .client("operator", |cluster| async move {
+            cluster.until(secs(9)).await;
+            change(&cluster, 1, 4, MemberState::Removed).await?;
+            cluster.until(secs(25)).await;
+            Ok(())
+        })
+        .at(secs(3), Fault::Machine(4, MachineFault::Pause))
+        .at(secs(20), Fault::Machine(4, MachineFault::RunAgain))
+        .run();
+    report.assert_clean();
+    assert!(report.history.lost.contains(&4));
 }
 
 /// Node 5 is down for good. The room for hints is limited, and a node with hints looks for no other records to hand on.
