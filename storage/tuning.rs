@@ -19,8 +19,9 @@ pub(crate) struct Resources {
 
 const MIB: usize = 1024 * 1024;
 
-/// One absent key in a hundred costs a needless block read.
-const BLOOM_BITS_PER_KEY: f64 = 10.0;
+/// A new key passes the filters of up to ten tables before it is written. With the usual ten bits, one in twenty then
+/// waited for a needless read of a block; with these it is one in a hundred (decision 62).
+const BLOOM_BITS_PER_KEY: f64 = 14.0;
 
 /// The share of a memtable used for its Bloom filter. Most keys read before a write are in no memtable:
 /// without the filter each costs a search of every skip list.
