@@ -13,7 +13,7 @@ use cartwheel::message::client::{
 };
 use cartwheel::message::layout::{LayoutPropose, LayoutPull, LayoutPush, LayoutRemove};
 use cartwheel::node::NodeId;
-use cartwheel::ring::{DataLoss, Reports, Ring};
+use cartwheel::ring::{Reports, Ring};
 use cartwheel::time::Moment;
 use tokio::sync::Mutex;
 
@@ -159,14 +159,9 @@ impl LayoutAdmin {
         let deciding = self.deciding.lock().await;
         let gossip = self.members.current();
         check_command(gossip.list(), change, presence).map_err(|error| refused(&error))?;
-        if let Some(rebuilding) = rebuilding.filter(|_| !gossip.list().is_lost(change.node)) {
-            let loss = DataLoss::Refused {
-                rebuilding: &rebuilding,
-            };
+        if let Some(rebuilding) = rebuilding {
             let ring = self.ring.current();
-            ring.check_is_newest(gossip.list())
-                .map_err(|error| refused(&error))?;
-            let checked = ring.check_removal(gossip.list(), change.node, loss);
+            let checked = ring.check_plain_removal(gossip.list(), change.node, &rebuilding);
             checked.map_err(|error| refused(&error))?;
         }
         let changed = self.members.change_state(change.node, change.state).await;

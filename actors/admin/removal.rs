@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use cartwheel::coordination::check_forwarded_write;
-use cartwheel::membership::{MemberState, PHI_DOWN};
+use cartwheel::membership::MemberState;
 use cartwheel::message::client::{ClusterDescription, MemberChange, RequestError, StagedChange};
 use cartwheel::message::hello::StoreState;
 use cartwheel::message::layout::{LayoutRemove, Removal};
 use cartwheel::message::tree::TreeRoots;
 use cartwheel::node::NodeId;
+use cartwheel::ring::Reports;
 use futures::future::join_all;
 
 use super::layout::{LayoutAdmin, refused};
@@ -42,7 +43,7 @@ impl LayoutAdmin {
         self.forward(node, removal, wait).await
     }
 
-    /// Hands a removal to the member that checks all of them. Two nodes that each checked one could both pass.
+    /// Hands a removal to the member that checks all of them.
     async fn forward(self, node: NodeId, removal: Removal, wait: Duration) -> Reply {
         let (checker, sent) = (self.checker(node), self.cluster_clock.now());
         let command = LayoutRemove {
@@ -50,11 +51,12 @@ impl LayoutAdmin {
             removal,
             sent,
         };
+        let began = self.clock.now();
         let reply = self.peers.call_within(checker, command, wait).await;
         reply.map_err(|error| match error {
             // The outcome is open, so no other member gets the command.
             CallError::Unreachable { .. } | CallError::TimedOut { .. } => {
-                RequestError::no_reply_within(wait)
+                RequestError::no_reply_within(self.clock.now().since(began))
             }
             error => error.into_refusal(),
         })
@@ -76,42 +78,21 @@ impl LayoutAdmin {
         }
     }
 
-    /// The first member that is connected and knows the layout, or else this node.
-    fn checker(&self, lost: NodeId) -> NodeId {
+    fn checker(&self, removed: NodeId) -> NodeId {
         let is_connected = |node| self.peers.link(node).is_some_and(|link| link.is_up());
-        let is_ready = |node| node == self.node || is_connected(node) && self.has_this_layout(node);
-        let first = self
-            .up_beside(lost)
-            .into_iter()
-            .find(|node| is_ready(*node));
-        first.unwrap_or(self.node)
+        let ring = self.ring.current();
+        ring.removal_checker(&self.reports(), (self.node, removed), is_connected)
     }
 
-    /// Whether a member has said that it follows this layout or a newer one. An older one names other owners.
-    fn has_this_layout(&self, node: NodeId) -> bool {
-        let (ring, gossip) = (self.ring.current(), self.members.current());
-        let published = gossip
-            .list()
-            .get(node)
-            .and_then(|member| member.published.as_ref());
-        published
-            .is_some_and(|own| own.profile.progress.turn() >= ring.layout().state().epoch.turn())
-    }
-
-    /// The members beside a lost one that are up, by id.
-    fn up_beside(&self, lost: NodeId) -> Vec<NodeId> {
-        let (ring, gossip) = (self.ring.current(), self.members.current());
-        let now = self.clock.now();
-        let is_up = |node: &NodeId| *node != lost && gossip.phi(*node, now) < PHI_DOWN;
-        let members = ring.layout().members().iter().map(|member| member.node);
-        members.filter(is_up).collect()
+    fn reports(&self) -> Reports {
+        Reports::of(&self.members.current(), self.clock.now())
     }
 
     /// The members beside a lost one that are up, and don't reply that their stores are complete.
     pub(super) async fn rebuilding(&self, lost: NodeId) -> Vec<NodeId> {
-        let asked = self
-            .up_beside(lost)
-            .into_iter()
+        let (ring, reports) = (self.ring.current(), self.reports());
+        let asked = ring
+            .up_beside(&reports, lost)
             .map(async |node| (!self.is_complete(node).await).then_some(node));
         join_all(asked).await.into_iter().flatten().collect()
     }

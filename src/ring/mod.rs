@@ -8,6 +8,7 @@ mod new_bucket;
 mod plan;
 mod progress;
 mod removal;
+mod removal_checker;
 mod staging;
 mod survivors;
 mod warnings;
@@ -29,7 +30,7 @@ pub use change::{Move, Reports};
 pub use new_bucket::NewBucket;
 pub use plan::PlanError;
 pub use progress::Progress;
-pub use removal::{DataLoss, RemovalError};
+pub use removal::RemovalError;
 pub use staging::StageError;
 pub use survivors::SurvivorsError;
 

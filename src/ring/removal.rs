@@ -8,7 +8,7 @@ use crate::node::NodeId;
 
 /// What an operator has said of keys whose owners are all removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DataLoss<'a> {
+pub(super) enum DataLoss<'a> {
     /// Nothing: such a removal is refused.
     Refused {
         /// The members whose stores are not known to be complete. They count as no copy.
@@ -63,7 +63,7 @@ pub enum RemovalError {
 
 impl Ring {
     /// Checks that enough members and copies are left without a node.
-    pub fn check_removal(
+    pub(super) fn check_removal(
         &self,
         list: &MemberList,
         node: NodeId,

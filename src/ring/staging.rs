@@ -1,6 +1,7 @@
 //! What operators stage for the next layout beside joins and leaves, as new entries of the member list.
 
-use super::{DataLoss, RemovalError, Ring};
+use super::removal::DataLoss;
+use super::{RemovalError, Ring};
 use crate::layout::claim::Candidate;
 use crate::limits::{CAPACITY_MAX, ZONE_LEN_MAX};
 use crate::membership::{
@@ -95,8 +96,22 @@ impl Ring {
         }
     }
 
+    /// Checks a removal that gives up no last copy. The members in `rebuilding` count as no copy.
+    pub fn check_plain_removal(
+        &self,
+        list: &MemberList,
+        node: NodeId,
+        rebuilding: &[NodeId],
+    ) -> Result<(), StageError> {
+        if list.is_lost(node) {
+            return Ok(());
+        }
+        self.check_is_newest(list)?;
+        Ok(self.check_removal(list, node, DataLoss::Refused { rebuilding })?)
+    }
+
     /// What is cleared, replaced or removed depends on the current members: an old layout would undo the last change.
-    pub fn check_is_newest(&self, list: &MemberList) -> Result<(), StageError> {
+    pub(super) fn check_is_newest(&self, list: &MemberList) -> Result<(), StageError> {
         let members = list.iter().filter(|member| !list.is_lost(member.node));
         let published = members.filter_map(|member| member.published.as_ref());
         let epochs = published.map(|own| own.profile.progress.view.epoch);

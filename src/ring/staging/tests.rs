@@ -213,7 +213,7 @@ fn clearing_drops_what_was_staged_since_the_last_commit() {
 
 /// Else it would bring back the members of an epoch that is over.
 #[test]
-fn a_node_with_an_old_layout_clears_nothing() {
+fn a_node_with_an_old_layout_clears_and_removes_nothing() {
     let ring = ring();
     let own = ring.layout().view().epoch;
     let mut news = staged_state(&list(), NodeId(2), MemberState::Active);
@@ -224,5 +224,8 @@ fn a_node_with_an_old_layout_clears_nothing() {
     list.merge(news);
     let newest = own + 1;
     let outdated = StageError::Outdated { own, newest };
-    assert_eq!(ring.stage(&list, &Clear, &[]), Err(outdated));
+    assert_eq!(ring.stage(&list, &Clear, &[]), Err(outdated.clone()));
+    let remove = |list| ring.check_plain_removal(list, NodeId(1), &[]);
+    assert_eq!(remove(&list), Err(outdated));
+    assert_eq!(remove(&self::list()), Ok(()));
 }
