@@ -32,6 +32,13 @@ pub struct StoreAge {
     pub comparisons: u64,
 }
 
+impl StoreAge {
+    fn is_before(self, other: Self) -> bool {
+        self.store == other.store
+            && (self.start, self.comparisons) < (other.start, other.comparisons)
+    }
+}
+
 /// The mark, which a new store lacks.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoreMark {
@@ -100,9 +107,11 @@ impl StoreMark {
         self.peers.get(&peer).copied()
     }
 
-    /// Notes the age of a peer's store. Returns whether it is news.
+    /// Notes the age of a peer's store. Returns whether it is news. A late request does not set it back: a copy of the
+    /// store from the time between would pass for the store.
     pub fn hear(&mut self, peer: NodeId, age: StoreAge) -> bool {
-        self.peers.insert(peer, age) != Some(age)
+        let is_late = self.of(peer).is_some_and(|known| age.is_before(known));
+        !is_late && self.peers.insert(peer, age) != Some(age)
     }
 
     /// Takes the age that a peer remembers of this node's store. Returns whether the store lacks what it had then: it
@@ -226,6 +235,19 @@ mod tests {
         let mut later = layout(1).state().clone();
         later.epoch.number = 1_000_002;
         assert!(!alone.is_behind(&Layout::new(later)), "the other is lost");
+    }
+
+    #[test]
+    fn a_late_request_does_not_set_the_age_of_a_peer_back() {
+        let (mut mark, peer) = (StoreMark::default(), NodeId(2));
+        let (_, early) = grown(StoreMark::default(), 1, 5);
+        let (store, later) = grown(StoreMark::default(), 1, 9);
+        let (_, restarted) = grown(store, 2, 1);
+        assert!(mark.hear(peer, later) && !mark.hear(peer, early));
+        assert!(mark.hear(peer, restarted) && !mark.hear(peer, later));
+        assert_eq!(mark.of(peer), Some(restarted));
+        let store = StoreId(2);
+        assert!(mark.hear(peer, StoreAge { store, ..early }), "a new disk");
     }
 
     #[test]
