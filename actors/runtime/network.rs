@@ -2,10 +2,16 @@
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
+use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
+use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
+
+/// The kernel probes an accepted connection after this silence. A node sends only replies there, so it would never
+/// learn that the remote side has closed it during a cut, or has lost power.
+const KEEPALIVE_AFTER: Duration = Duration::from_secs(60);
 
 /// A connection.
 pub trait Stream: AsyncRead + AsyncWrite + Unpin {}
@@ -64,8 +70,7 @@ impl Listener for TcpListener {
     fn accept(&mut self) -> LocalBoxFuture<'_, io::Result<Box<dyn Arriving>>> {
         Box::pin(async move {
             let (stream, _) = TcpListener::accept(self).await?;
-            stream.set_nodelay(true)?;
-            Ok(Box::new(stream.into_std()?) as Box<dyn Arriving>)
+            Ok(Box::new(configured(stream)?) as Box<dyn Arriving>)
         })
     }
 
@@ -73,6 +78,13 @@ impl Listener for TcpListener {
         self.local_addr()
             .map_or_else(|_| String::new(), |address| address.to_string())
     }
+}
+
+fn configured(accepted: TcpStream) -> io::Result<std::net::TcpStream> {
+    accepted.set_nodelay(true)?;
+    let keepalive = TcpKeepalive::new().with_time(KEEPALIVE_AFTER);
+    SockRef::from(&accepted).set_tcp_keepalive(&keepalive)?;
+    accepted.into_std()
 }
 
 impl Arriving for std::net::TcpStream {
@@ -85,5 +97,19 @@ impl Arriving for std::net::TcpStream {
     fn attach(self: Box<Self>) -> LocalBoxFuture<'static, io::Result<Box<dyn Stream>>> {
         let stream = TcpStream::from_std(*self);
         Box::pin(async move { Ok(Box::new(stream?) as Box<dyn Stream>) })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn the_kernel_probes_an_accepted_connection() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let _remote = TcpStream::connect(listener.address()).await.unwrap();
+        let (accepted, _) = listener.accept().await.unwrap();
+        let accepted = configured(accepted).unwrap();
+        assert!(SockRef::from(&accepted).keepalive().unwrap());
     }
 }
