@@ -191,11 +191,13 @@ pub enum PlantedBug {
     CoverTheWritesOfOthers = 89,
     /// A forwarded write is coordinated however long it was in flight.
     TakeALateForward = 90,
+    /// A copy of a store that another one has replaced since replies to reads at once.
+    TrustAReplacedStore = 91,
 }
 
 impl PlantedBug {
     /// Every bug with its name.
-    pub const ALL: [(&'static str, Self); 90] = [
+    pub const ALL: [(&'static str, Self); 91] = [
         ("acknowledge-before-write", Self::AcknowledgeBeforeWrite),
         ("skip-the-overlay", Self::SkipTheOverlay),
         ("reuse-an-origin", Self::ReuseAnOrigin),
@@ -292,6 +294,7 @@ impl PlantedBug {
         ("stop-at-the-damaged", Self::StopAtTheDamaged),
         ("cover-the-writes-of-others", Self::CoverTheWritesOfOthers),
         ("take-a-late-forward", Self::TakeALateForward),
+        ("trust-a-replaced-store", Self::TrustAReplacedStore),
     ];
 
     /// The bug with this name.

@@ -193,7 +193,7 @@ pub const CORRUPT_KEYS_MAX: usize = 1024;
 /// Counters that a record keeps, though every owner has processed them. A start of all nodes adds one for each owner.
 pub const COUNTERS_KEPT_MAX: usize = 16;
 
-/// Starts of a node that its store remembers.
+/// Starts of a node that its store remembers, and as many of its other stores.
 pub const STARTS_KEPT_MAX: usize = 64;
 
 /// Keys of which a shard remembers what their record had seen. Others wait until there is room.

@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::failpoints::{self, PlantedBug};
 use crate::layout::Layout;
 use crate::limits::STARTS_KEPT_MAX;
 use crate::message::{DecodeError, Kind, decode, encode};
@@ -52,6 +53,8 @@ pub struct StoreMark {
     pub lost_vote_after: u64,
     /// The last moments of recent starts. The current one is the last.
     starts: Vec<StoreAge>,
+    /// The other stores that peers have remembered of this node. It was rebuilt after it had heard of each.
+    replaced: Vec<StoreId>,
     /// The last ages that were heard of the peers' stores.
     peers: BTreeMap<NodeId, StoreAge>,
 }
@@ -121,12 +124,7 @@ impl StoreMark {
             return false;
         };
         if remembered.store != now.store {
-            let is_rebuilt = self.is_complete && !self.was_alone;
-            let is_news = !is_rebuilt && !self.has_lost;
-            if is_news {
-                self.lose();
-            }
-            return is_news;
+            return self.check_other(remembered.store);
         }
         let mut starts = self.starts.iter();
         let is_known = match starts.find(|start| start.start == remembered.start) {
@@ -148,6 +146,23 @@ impl StoreMark {
         });
         self.lose();
         true
+    }
+
+    /// Takes another store that a peer remembers of this node. One that it has never heard of may be its successor.
+    fn check_other(&mut self, store: StoreId) -> bool {
+        let trusts = failpoints::is_planted(PlantedBug::TrustAReplacedStore);
+        let is_earlier = self.replaced.contains(&store);
+        if !is_earlier {
+            let dropped = (self.replaced.len() + 1).saturating_sub(STARTS_KEPT_MAX);
+            self.replaced.drain(..dropped);
+            self.replaced.push(store);
+        }
+        let is_rebuilt = self.is_complete && !self.was_alone && (is_earlier || trusts);
+        let is_news = !is_rebuilt && !self.has_lost;
+        if is_news {
+            self.lose();
+        }
+        is_news
     }
 
     /// Whether a layout is older than what the store has lost: a peer that remembers the store of a node was in a layout
@@ -208,13 +223,21 @@ mod tests {
     #[test]
     fn a_new_store_learns_that_its_node_had_another() {
         let (_, remembered) = grown(StoreMark::default(), 1, 5);
-        let new = || StoreMark::default().started(StoreId(2), IncarnationId(2));
-        let mut empty = new();
-        assert!(empty.check(remembered) && empty.has_lost);
-        assert!(!empty.check(remembered), "it is known by then");
-        let mut rebuilt = new();
-        rebuilt.is_complete = true;
-        assert!(!rebuilt.check(remembered));
+        let mut new = StoreMark::default().started(StoreId(2), IncarnationId(2));
+        assert!(new.check(remembered) && new.has_lost);
+        assert!(!new.check(remembered), "it is known by then");
+        (new.is_complete, new.has_lost) = (true, false);
+        assert!(!new.check(remembered), "a peer that was away");
+    }
+
+    #[test]
+    fn a_copy_of_a_replaced_store_is_rebuilt_once() {
+        let (mut copy, age) = grown(StoreMark::default(), 1, 5);
+        let store = StoreId(2);
+        let successor = StoreAge { store, ..age };
+        assert!(copy.check(successor) && !copy.is_complete);
+        (copy.is_complete, copy.has_lost) = (true, false);
+        assert!(!copy.check(successor));
     }
 
     #[test]

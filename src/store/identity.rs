@@ -12,7 +12,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use crate::node::{ClusterId, NodeId, StoreId};
 
 /// The format of everything that this version stores.
-pub const STORE_FORMAT: u32 = 3;
+pub const STORE_FORMAT: u32 = 4;
 
 /// The bytes before the checksum.
 const BODY_LEN: usize = 4 + 8 + 8 + 16;
@@ -145,11 +145,11 @@ mod tests {
             .collect();
         assert_eq!(
             hex,
-            "00000003\
+            "00000004\
              0102030405060708\
              0000000000000003\
              000000000000000000000000000000c1\
-             b22b1acb"
+             3168bdf7"
         );
     }
 

@@ -24,7 +24,11 @@ enum Shown {
 use Shown::{By, In};
 
 /// Each bug, and what shows it soonest.
-const BUGS: [(PlantedBug, Shown); 90] = [
+const BUGS: [(PlantedBug, Shown); 91] = [
+    (
+        PlantedBug::TrustAReplacedStore,
+        In(cases::lost_stores::that_were_replaced),
+    ),
     (
         PlantedBug::TakeALateForward,
         In(cases::retries::of_a_forward_that_is_stalled),

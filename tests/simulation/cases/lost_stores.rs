@@ -18,6 +18,14 @@ pub fn that_are_older(seed: u64) -> Simulation {
         .at(secs(4), Fault::RollBack(3))
 }
 
+/// The same, but node 3 has lost the disk of that copy since, and was rebuilt on another one.
+pub fn that_were_replaced(seed: u64) -> Simulation {
+    that_are_older(seed)
+        .named("a store that was replaced")
+        .at(millis(210), Fault::Wipe(3))
+        .at(millis(220), Fault::Restart(vec![3]))
+}
+
 /// The old copy of node 3 has a corrupt record of a key that was written since. Nobody writes it again.
 pub fn that_are_older_and_corrupt(seed: u64) -> Simulation {
     Simulation::from_seed(seed)
@@ -56,8 +64,9 @@ fn missed_by_node_2(seed: u64) -> Simulation {
             let others = cluster.client_of([2, 3], 0).await.bucket();
             cluster.until(secs(7)).await;
             while cluster.now() < secs(11) {
-                // Refused, or it would be the checker's turn.
-                let _ = others.get("cart").await;
+                if others.get("cart").await.is_ok_and(|read| read.is_absent()) {
+                    cluster.fail("a read has missed the write");
+                }
                 cluster.sleep(secs(1)).await;
             }
             cluster.until(secs(20)).await;

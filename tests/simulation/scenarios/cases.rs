@@ -79,6 +79,9 @@ fn a_node_that_has_lost_its_disk_or_found_an_old_copy_does_not_reply_before_it_h
         cases::lost_stores::that_are_empty(seed)
             .run()
             .assert_clean();
+        cases::lost_stores::that_were_replaced(seed)
+            .run()
+            .assert_clean();
         cases::lost_stores::that_are_older(seed)
             .run()
             .assert_clean();
