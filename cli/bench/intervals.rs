@@ -2,7 +2,7 @@
 
 use std::cell::RefCell;
 use std::fs::File;
-use std::io::{self, BufWriter, Write};
+use std::io::{self, Write};
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
@@ -22,7 +22,8 @@ const NANOS_PER_MS: f64 = 1_000_000.0;
 
 /// Where the intervals of a run are reported.
 pub struct Intervals {
-    log: Option<BufWriter<File>>,
+    /// Without a buffer: a run that is interrupted keeps its intervals.
+    log: Option<File>,
     /// Whether somebody watches.
     prints: bool,
 }
@@ -37,7 +38,7 @@ impl Intervals {
                 cause,
             })
         };
-        let log = log.map(create).transpose()?.map(BufWriter::new);
+        let log = log.map(create).transpose()?;
         Ok(Self { log, prints })
     }
 
@@ -68,7 +69,7 @@ impl Intervals {
             }
             from = until;
         }
-        log.flush()
+        Ok(())
     }
 }
 

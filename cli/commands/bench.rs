@@ -38,7 +38,8 @@ pub struct Bench {
     /// Kind of operations
     #[arg(long, value_enum, default_value_t = WorkloadKind::Mixed)]
     workload: WorkloadKind,
-    /// A core workload of YCSB in place of --workload, with keys as skewed as there
+    /// A core workload of YCSB in place of --workload, with keys as skewed as there. Unlike there, each key has
+    /// one writer, and listings go on where the last one ended
     #[arg(long, value_name = "WORKLOAD", value_enum, conflicts_with = "workload")]
     ycsb: Option<Ycsb>,
     /// Length of the values, in bytes
