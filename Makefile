@@ -74,7 +74,7 @@ bench: setup ## what the core costs, then a cluster of three and of five nodes; 
 
 compare: setup ## Cartwheel beside Redis and etcd, where these are installed: ROUNDS=3 SECONDS=5
 	cargo build --release -p cartwheel-cli
-	CARTWHEEL=$(or $(CARGO_TARGET_DIR),$(CURDIR)/target)/release/cartwheel cargo bench -p cartwheel-benches --features $(if $(shell sh -c 'command -v protoc'),etcd,peers) --bench peers
+	CARTWHEEL=$(abspath $(or $(CARGO_TARGET_DIR),target))/release/cartwheel cargo bench -p cartwheel-benches --features $(if $(shell sh -c 'command -v protoc'),etcd,peers) --bench peers
 
 figure8: ## how evenly nodes are loaded, beside figures 8 and 6 of the Dynamo paper
 	cargo bench -p cartwheel-benches --bench placement
