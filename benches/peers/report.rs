@@ -7,17 +7,16 @@ use crate::load::{Load, Outcome};
 
 type Figure = fn(&Outcome) -> f64;
 
-/// The figure of each column, and its decimals.
-const COLUMNS: [(Figure, usize); 6] = [
-    (|outcome| outcome.per_second, 0),
-    (|outcome| ms_at(outcome, 0.5), 2),
-    (|outcome| ms_at(outcome, 0.99), 1),
-    (|outcome| ms_at(outcome, 0.999), 1),
-    (
-        |outcome| outcome.cpu.as_secs_f64() * 1e6 / outcome.latencies_us.len() as f64,
-        1,
-    ),
-    (|outcome| outcome.memory_bytes as f64 / 1e6, 0),
+/// The heading of a column, its figure, and its decimals.
+pub type Column = (&'static str, Figure, usize);
+
+pub const COLUMNS: [Column; 6] = [
+    ("operations/s", |outcome| outcome.per_second, 0),
+    ("p50 ms", |outcome| ms_at(outcome, 0.5), 2),
+    ("p99 ms", |outcome| ms_at(outcome, 0.99), 1),
+    ("p99.9 ms", |outcome| ms_at(outcome, 0.999), 1),
+    ("CPU µs/op", cpu_us, 1),
+    ("memory MB", |outcome| outcome.memory_bytes as f64 / 1e6, 0),
 ];
 
 /// The outcomes of each load, by store in the order of their start.
@@ -56,10 +55,9 @@ impl Report {
     }
 
     pub fn table(&self) -> String {
-        let mut table = String::from(
-            "| load | store | operations/s | p50 ms | p99 ms | p99.9 ms | CPU µs/op | memory MB |\n\
-             |---|---|---|---|---|---|---|---|\n",
-        );
+        let headings = COLUMNS.map(|(heading, ..)| heading).join(" | ");
+        let rule = "---|".repeat(2 + COLUMNS.len());
+        let mut table = format!("| load | store | {headings} |\n|{rule}\n");
         for load in crate::LOADS {
             for store in &self.stores {
                 self.row(&mut table, store, load);
@@ -68,20 +66,22 @@ impl Report {
         table
     }
 
+    /// The median of a column, with its ratio against the first store.
+    pub fn cell(&self, store: &'static str, load: Load, (_, figure, decimals): Column) -> String {
+        let [own, first] = [store, self.stores[0]].map(|store| self.median(store, load, figure));
+        match store == self.stores[0] {
+            true => format!("{own:.decimals$}"),
+            false => format!("{own:.decimals$} ({:.2})", own / first),
+        }
+    }
+
     fn row(&self, table: &mut String, store: &'static str, load: Load) {
         let Load {
             request,
             connections,
             depth,
         } = load;
-        let cells = COLUMNS.map(|(figure, decimals)| {
-            let [own, first] =
-                [store, self.stores[0]].map(|store| self.median(store, load, figure));
-            match store == self.stores[0] {
-                true => format!("{own:.decimals$}"),
-                false => format!("{own:.decimals$} ({:.2})", own / first),
-            }
-        });
+        let cells = COLUMNS.map(|column| self.cell(store, load, column));
         // A string takes every write.
         let _ = writeln!(
             table,
@@ -93,4 +93,8 @@ impl Report {
 
 fn ms_at(outcome: &Outcome, share: f64) -> f64 {
     outcome.latencies_us.value_at_quantile(share) as f64 / 1e3
+}
+
+fn cpu_us(outcome: &Outcome) -> f64 {
+    outcome.cpu.as_secs_f64() * 1e6 / outcome.latencies_us.len() as f64
 }
