@@ -306,7 +306,9 @@ impl AntiEntropyParts {
 
     /// Marks the store as one that lacks nothing. Without the mark the next comparison tries again.
     async fn end_rebuild(self) {
-        self.rebuild.complete();
+        if !self.rebuild.complete() {
+            return;
+        }
         match self.save_mark().await {
             Ok(()) => {
                 tracing::info!("the store has the data of the other owners");

@@ -153,7 +153,9 @@ impl AntiEntropyParts {
         complete_as_of: Option<WallTime>,
     ) -> Result<Exchange, ComparisonError> {
         let age = self.rebuild.next_age();
-        if age.is_some() {
+        // After a restart the peer that knows of a loss may be down.
+        let has_lost = self.rebuild.mark().lock().has_lost;
+        if age.is_some() || has_lost {
             self.save_mark().await?;
         }
         let roots = TreeRoots {

@@ -1,6 +1,6 @@
 //! The state of a rebuild, shared by all who reply for the store or learn of its peers.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -34,6 +34,8 @@ pub struct StoreRebuild {
     is_complete: AtomicBool,
     /// Whether a record was queued since the start. A scan does not show it yet.
     has_queued: AtomicBool,
+    /// The rebuilds that peers have caused. It changes under the lock of the mark.
+    losses: AtomicU64,
     progress: Board<Rebuild>,
     /// The copy of the records, for operators.
     pub transfer: Board<Transfer>,
@@ -61,6 +63,7 @@ impl StoreRebuild {
             store: Arc::downgrade(&runtime.store),
             is_complete: AtomicBool::new(mark.is_complete),
             has_queued: AtomicBool::new(false),
+            losses: AtomicU64::new(0),
             mark: Arc::new(Board::new(mark)),
             progress: Board::new(progress),
             transfer: Board::default(),
@@ -104,6 +107,7 @@ impl StoreRebuild {
                 "the store is new or an old copy: it gets what it lacks from other owners";
             tracing::warn!(%peer, ?remembered, "{message}");
             self.progress.lock().begin();
+            self.losses.fetch_add(1, Ordering::Release);
             self.is_complete.store(false, Ordering::Relaxed);
         }
     }
@@ -216,20 +220,26 @@ impl StoreRebuild {
         self.is_new() && states.into_iter().all(|state| self.count(state) == 0)
     }
 
-    /// Marks the store as complete, which counts once the mark is saved.
-    pub fn complete(&self) {
-        let ring = self.ring.current();
+    /// Marks the store as complete, which counts once the mark is saved. Returns false if it is not due: a handshake on
+    /// another thread may begin the rebuild again at any time.
+    pub fn complete(&self) -> bool {
+        let losses = self.losses.load(Ordering::Acquire);
+        let (is_due, ring) = (self.is_due(), self.ring.current());
         let mut mark = self.mark.lock();
-        mark.was_alone = ring.layout().members().len() == 1;
+        if !is_due || losses != self.losses.load(Ordering::Acquire) {
+            return false;
+        }
         if mark.has_lost {
             mark.lost_vote_after = ring.layout().view().epoch;
         }
         (mark.is_complete, mark.has_lost) = (true, false);
+        true
     }
 
     /// Notes that the mark is saved.
     pub fn end(&self) {
-        let is_complete = self.mark.lock().is_complete;
-        self.is_complete.store(is_complete, Ordering::Relaxed);
+        // Under the lock, or it could undo a loss that a handshake has just found.
+        let mark = self.mark.lock();
+        self.is_complete.store(mark.is_complete, Ordering::Relaxed);
     }
 }

@@ -47,8 +47,6 @@ pub struct StoreMark {
     pub is_complete: bool,
     /// Whether it surely had writes that it lacks: then its cluster is not new.
     pub has_lost: bool,
-    /// Whether it became complete in a cluster of one, where nobody could say what it lacks.
-    pub was_alone: bool,
     /// The epoch that it followed when it may have lost a vote on a later layout.
     pub lost_vote_after: u64,
     /// The last moments of recent starts. The current one is the last.
@@ -157,7 +155,7 @@ impl StoreMark {
             self.replaced.drain(..dropped);
             self.replaced.push(store);
         }
-        let is_rebuilt = self.is_complete && !self.was_alone && (is_earlier || trusts);
+        let is_rebuilt = self.is_complete && (is_earlier || trusts);
         let is_news = !is_rebuilt && !self.has_lost;
         if is_news {
             self.lose();
@@ -244,7 +242,7 @@ mod tests {
     fn a_new_store_that_was_alone_learns_that_it_is_not_complete() {
         let (_, remembered) = grown(StoreMark::default(), 1, 5);
         let mut alone = StoreMark::default().started(StoreId(2), IncarnationId(2));
-        (alone.is_complete, alone.was_alone) = (true, true);
+        alone.is_complete = true;
         assert!(alone.check(remembered));
         assert!(!alone.is_complete && alone.has_lost);
         assert!(!alone.check(remembered), "it is known by then");
