@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cartwheel::fixed_settings::FixedSettings;
-use cartwheel::merkle::StoreMark;
 use cartwheel::store::{Batch, Family, Identity, StoreError};
 
 use crate::OpenError;
@@ -63,20 +62,6 @@ fn check_settings(
     let found = FixedSettings::decode(&stored).map_err(|error| damaged(error.cause))?;
     let checked = found.check(wanted);
     checked.map_err(|conflict| OpenError::SettingDiffers { path, conflict })
-}
-
-/// Notes in the mark of a store that it has lost writes: its node gets them from other owners before it replies to
-/// reads. The mark may be among them, or be older.
-pub(crate) fn note_loss(engine: &Arc<Engine>) -> Result<(), StoreError> {
-    let stored = engine.get(Family::Meta, StoreMark::KEY)?;
-    let mark = stored.and_then(|stored| StoreMark::parse(&stored).ok());
-    let mut mark = mark.unwrap_or_default();
-    mark.lose();
-    let mut batch = Batch::new();
-    let key = Bytes::from_static(StoreMark::KEY);
-    batch.put(Family::Meta, key, mark.to_bytes());
-    engine.write([&batch].into_iter())?;
-    engine.sync()
 }
 
 /// Identity and settings go into one batch, so that no store has only one of them.

@@ -58,13 +58,14 @@ impl Engine {
             path: path.to_owned(),
             source,
         };
-        let (mark, synced) = SyncedMark::open(path).map_err(io)?;
         log_check::check(path)?;
         if log_check::lacks_logs(path).map_err(io)? {
+            check_without_logs(path, accept_lost_writes)?;
             // RocksDB refuses a chain without a log, as after a crash in the first opening. This begins one, and
             // the mark tells whether a write is lost.
             drop(database(path, resources, extensions, false)?);
         }
+        let (mark, synced) = SyncedMark::open(path).map_err(io)?;
         let db = database(path, resources, extensions, true)?;
         let found = db.latest_sequence_number();
         let lost = synced.filter(|synced| *synced > found);
@@ -137,7 +138,7 @@ impl Engine {
     }
 
     /// Iterates over a snapshot of the database.
-    fn entries(
+    pub(crate) fn entries(
         &self,
         family: Family,
         from: &[u8],
@@ -278,6 +279,22 @@ impl Journal for Arc<Engine> {
             operation: StoreOperation::Sync,
             cause: error.to_string(),
         })
+    }
+}
+
+/// Refuses a database that has tables, while its logs can still be put back. Its last number proves nothing: one family
+/// may have flushed the last write, and another one none of those before.
+fn check_without_logs(path: &Path, accept_lost_writes: bool) -> Result<(), OpenError> {
+    let io = |source| OpenError::Io {
+        path: path.to_owned(),
+        source,
+    };
+    match log_check::has_tables(path).map_err(io)? {
+        false => Ok(()),
+        true if accept_lost_writes => SyncedMark::set_beyond_all(path).map_err(io),
+        true => Err(OpenError::LogsMissing {
+            path: path.to_owned(),
+        }),
     }
 }
 

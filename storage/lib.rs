@@ -20,6 +20,7 @@ mod file_system;
 mod health;
 mod journal;
 mod log_check;
+mod loss;
 mod open_error;
 mod packs;
 mod readers;

@@ -68,11 +68,20 @@ fn manifest(path: &Path) -> io::Result<Option<PathBuf>> {
     Ok(manifest.is_file().then_some(manifest))
 }
 
+/// Whether any write was ever flushed.
+pub(crate) fn has_tables(path: &Path) -> io::Result<bool> {
+    Ok(!files(path, "sst")?.is_empty())
+}
+
 fn logs(path: &Path) -> io::Result<Vec<PathBuf>> {
+    files(path, "log")
+}
+
+fn files(path: &Path, extension: &str) -> io::Result<Vec<PathBuf>> {
     let paths = fs::read_dir(path)?.map(|entry| entry.map(|entry| entry.path()));
-    let is_log = |path: &PathBuf| path.extension().is_some_and(|kind| kind == "log");
+    let is_wanted = |path: &PathBuf| path.extension().is_some_and(|kind| kind == extension);
     paths
-        .filter(|path| path.as_ref().map_or(true, is_log))
+        .filter(|path| path.as_ref().map_or(true, is_wanted))
         .collect()
 }
 

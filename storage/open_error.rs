@@ -117,6 +117,12 @@ pub enum OpenError {
         /// The number of the last readable write.
         found: u64,
     },
+    /// The logs are gone, and with them the writes that no table has.
+    #[error("{} has tables but no file *.log: these files hold the last writes", path.display())]
+    LogsMissing {
+        /// The store's directory.
+        path: PathBuf,
+    },
     /// The system refuses it: a directory, a file or a thread.
     #[error("can't open {}: {source}", path.display())]
     Io {

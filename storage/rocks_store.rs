@@ -20,7 +20,7 @@ use crate::engine::Engine;
 use crate::health::Health;
 use crate::readers::{LOADS_TOGETHER, Load, READ_QUEUE_MAX, READERS, Reader, Request, Wanted};
 use crate::tuning::Resources;
-use crate::{OpenError, creation, directory, reclaim};
+use crate::{OpenError, creation, directory, loss, reclaim};
 
 /// The cause of failure after a thread has panicked.
 const THREAD_ENDED: &str = "a thread of the store has ended";
@@ -85,7 +85,7 @@ impl RocksStore {
         let engine = Arc::new(engine);
         let identity = creation::identity(&engine, &path, wanted, &options.settings)?;
         if engine.has_lost() {
-            let noted = creation::note_loss(&engine);
+            let noted = loss::note(&engine, options.settings.partitions);
             noted.map_err(|source| OpenError::Failed {
                 path: path.clone(),
                 source,

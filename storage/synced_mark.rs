@@ -43,6 +43,13 @@ impl SyncedMark {
         Ok((Self { file }, known))
     }
 
+    /// Records durably that synced writes are lost, whichever the database finds. The next sync ends that.
+    pub(crate) fn set_beyond_all(path: &Path) -> io::Result<()> {
+        let (mark, _) = Self::open(path)?;
+        mark.set(u64::MAX)?;
+        mark.file.sync_all()
+    }
+
     /// Records that every write up to this one is on the disk.
     pub(crate) fn set(&self, number: u64) -> io::Result<()> {
         self.file.write_all_at(&encode(number), 0)

@@ -68,6 +68,9 @@ impl ServeError {
             Self::Store(OpenError::LostSynced { .. }) => {
                 "The disk, or a copy of its files, is damaged: check it. If the other nodes are intact, start once with --accept-lost-writes: the node gets what it has lost from them before it replies to reads."
             }
+            Self::Store(OpenError::LogsMissing { .. }) => {
+                "Put them back. If they are gone and the other nodes are intact, start once with --accept-lost-writes: the node gets what it has lost from them before it replies to reads."
+            }
             _ if self.is_damage() => {
                 "The disk, or a copy of its files, is damaged: check it. If the other nodes are intact, start with an empty directory: the node gets its records from them before it replies to reads."
             }

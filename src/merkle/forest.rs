@@ -4,7 +4,7 @@ use std::hint::black_box;
 
 use bytes::{Bytes, BytesMut};
 
-use super::node::{TreeNode, leaf_of};
+use super::node::{LEAVES, TreeNode, leaf_of};
 use super::tree::SliceTree;
 use super::{Fingerprint, LeafKey, Sum};
 use crate::key::PartitionId;
@@ -100,6 +100,14 @@ impl Forest {
     pub(super) fn load(&mut self, key: LeafKey, sum: Option<Sum>) {
         let tree = self.trees.entry(key.slice).or_default();
         tree.set(key.leaf, sum);
+    }
+
+    /// Notes that the sums of all leaves of a slice are unknown.
+    pub(super) fn forget_slice(&mut self, slice: SliceId) {
+        for key in (0..LEAVES).map(|leaf| LeafKey { slice, leaf }) {
+            self.load(key, None);
+            self.changed.push(key);
+        }
     }
 
     /// The sum of a node; nothing if it is unknown.

@@ -8,7 +8,8 @@
 //! ```
 //!
 //! Equal sums mean equal records. Since a sum changes by a subtraction and an addition, each write updates
-//! its leaf, and the leaf is written in the batch of the record: no tree is ever built from the records.
+//! its leaf, and the leaf is written in the batch of the record: only a store that has lost synced writes
+//! builds its trees from the records.
 //! Only leaves are stored; the other sums are added up when a peer asks for them.
 
 mod clock_key;
@@ -31,6 +32,7 @@ mod pull_rounds;
 mod pulling;
 mod rebuild;
 mod records_reply;
+mod recount;
 mod scrub;
 mod set_sums;
 mod slice_clock;
@@ -58,6 +60,7 @@ pub use pull_rounds::{Detail, PullRounds};
 pub use pulling::{Doubtful, PullError, Pulling};
 pub use rebuild::{Rebuild, SliceState};
 pub use records_reply::RecordsReply;
+pub use recount::Recount;
 pub use scrub::{Scrub, Scrubbed};
 pub use set_sums::{Difference, SetSums};
 pub use slice_clock::SliceClock;

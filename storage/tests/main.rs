@@ -16,6 +16,7 @@ mod flipped_bytes;
 mod full_disk;
 mod kill;
 mod log_gaps;
+mod lost_logs;
 mod opening;
 mod removals;
 mod rocks;

@@ -1,0 +1,52 @@
+//! A store that has lost synced writes, and is opened all the same (decision 22).
+//!
+//! Each family is flushed at its own times, and only the log makes them agree. Without it leaves and clocks may speak of
+//! records that are gone: the leaves would hide them from a rebuild, and the clocks would tell other owners that they
+//! were deleted.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use cartwheel::key::PartitionId;
+use cartwheel::merkle::{ClockKey, Recount, StoreMark};
+use cartwheel::store::{Batch, Family, StoreError};
+
+use crate::engine::Engine;
+use crate::journal::Journal;
+
+/// Sums the leaves anew, removes the clocks, and marks the store for a rebuild. It reads all records.
+pub(crate) fn note(engine: &Arc<Engine>, partitions: u32) -> Result<(), StoreError> {
+    let mut batch = recounted(engine, partitions)?;
+    let (from, until) = ClockKey::RANGE;
+    for (clock, _) in engine.scan(Family::Meta, from, until, usize::MAX)? {
+        batch.delete(Family::Meta, clock);
+    }
+    let key = Bytes::from_static(StoreMark::KEY);
+    batch.put(Family::Meta, key, lost_mark(engine)?.to_bytes());
+    // One write: the synced mark shows the loss only until the next one.
+    engine.write([&batch].into_iter())?;
+    engine.sync()
+}
+
+fn recounted(engine: &Engine, partitions: u32) -> Result<Batch, StoreError> {
+    // A replica takes no leaf behind an unreadable one.
+    let stored = engine.entries(Family::Trees, &[], &[u8::MAX; 4])?;
+    let stored = stored.map_while(Result::ok).map(|(key, _)| key);
+    let mut recount = Recount::new(partitions.trailing_zeros() as u8, stored);
+    for partition in (0..=u16::MAX).take(partitions as usize) {
+        let [high, low] = partition.to_be_bytes();
+        let range = ([high, low], [high, low, u8::MAX]);
+        let records = engine.entries(Family::Objects, &range.0, &range.1)?;
+        recount.add(PartitionId(partition), records);
+    }
+    Ok(recount.into_batch())
+}
+
+/// The stored mark may be among the lost writes, or be older.
+fn lost_mark(engine: &Engine) -> Result<StoreMark, StoreError> {
+    let stored = engine.get(Family::Meta, StoreMark::KEY)?;
+    let mark = stored.and_then(|stored| StoreMark::parse(&stored).ok());
+    let mut mark = mark.unwrap_or_default();
+    mark.lose();
+    Ok(mark)
+}
