@@ -191,10 +191,10 @@ impl Cluster {
             Mail::Get(ReplicaGetItem {
                 operation,
                 address,
-                digest,
+                summary,
                 ..
             }) => {
-                let command = self.asked(from, operation, &address, Action::Read(digest));
+                let command = self.asked(from, operation, &address, Action::Read(summary));
                 return self.execute(at, command);
             }
             Mail::Stored(id) => coordinator.on_stored(from, VIEW, id, Ok(()), NOW, &mut wishes),

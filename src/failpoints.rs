@@ -193,11 +193,13 @@ pub enum PlantedBug {
     TakeALateForward = 90,
     /// A copy of a store that another one has replaced since replies to reads at once.
     TrustAReplacedStore = 91,
+    /// A replica replies `Same` to a read with the sum of a leaf, whatever its own sum is.
+    ConfirmAnyLeaf = 92,
 }
 
 impl PlantedBug {
     /// Every bug with its name.
-    pub const ALL: [(&'static str, Self); 91] = [
+    pub const ALL: [(&'static str, Self); 92] = [
         ("acknowledge-before-write", Self::AcknowledgeBeforeWrite),
         ("skip-the-overlay", Self::SkipTheOverlay),
         ("reuse-an-origin", Self::ReuseAnOrigin),
@@ -295,6 +297,7 @@ impl PlantedBug {
         ("cover-the-writes-of-others", Self::CoverTheWritesOfOthers),
         ("take-a-late-forward", Self::TakeALateForward),
         ("trust-a-replaced-store", Self::TrustAReplacedStore),
+        ("confirm-any-leaf", Self::ConfirmAnyLeaf),
     ];
 
     /// The bug with this name.

@@ -154,7 +154,7 @@ impl PeerSession {
                 }
                 Ok(target) => {
                     let synced = target.bucket.durability.is_synced();
-                    let action = Action::Read(item.digest);
+                    let action = Action::Read(item.summary);
                     let command = self.command(item.operation, &target, synced, action);
                     commands.push(target.shard(self.services.shards.shards()), command);
                 }

@@ -52,7 +52,10 @@ impl ReplicaReplies {
             ReplicaReply::Stored(Err(error)) => peer.failed.push((operation, error)),
             ReplicaReply::Got(reply) => peer.got(operation, reply),
             // For the coordinator of the shard alone.
-            ReplicaReply::Prepared(_) | ReplicaReply::Refused(_) | ReplicaReply::Processed(_) => {}
+            ReplicaReply::Prepared(_)
+            | ReplicaReply::Refused(_)
+            | ReplicaReply::GotWithLeaf(..)
+            | ReplicaReply::Processed(_) => {}
         }
     }
 

@@ -51,7 +51,10 @@ impl CorruptRepair {
             ReplicaReply::Stored(_) => {
                 step.put_ended(place);
             }
-            ReplicaReply::Prepared(_) | ReplicaReply::Refused(_) | ReplicaReply::Processed(_) => {}
+            ReplicaReply::Prepared(_)
+            | ReplicaReply::Refused(_)
+            | ReplicaReply::GotWithLeaf(..)
+            | ReplicaReply::Processed(_) => {}
         }
     }
 

@@ -9,7 +9,7 @@ use super::peers::NoCredit;
 use super::step::Step;
 use crate::message::client::ExplainStep;
 use crate::quorum::Places;
-use crate::version::Digest;
+use crate::replica::Summary;
 
 impl<C> Step<'_, C> {
     /// Lets the node of a write stand in for an owner if it owns no copy itself: for the first that is
@@ -45,11 +45,11 @@ impl<C> Step<'_, C> {
     pub(super) fn get_from_fallback(
         &mut self,
         owner: usize,
-        digest: Option<Digest>,
+        summary: Option<Summary>,
     ) -> Option<usize> {
         let fallback = self.next_fallback()?;
         self.stand_in(fallback, owner);
-        self.send_get(fallback, digest).ok().map(|()| fallback)
+        self.send_get(fallback, summary).ok().map(|()| fallback)
     }
 
     /// Owners that have a request in flight and are silent.

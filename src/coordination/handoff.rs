@@ -143,7 +143,10 @@ impl Handoff {
                     self.stored(place, outcome, step);
                 }
             }
-            ReplicaReply::Prepared(_) | ReplicaReply::Refused(_) | ReplicaReply::Processed(_) => {}
+            ReplicaReply::Prepared(_)
+            | ReplicaReply::Refused(_)
+            | ReplicaReply::GotWithLeaf(..)
+            | ReplicaReply::Processed(_) => {}
         }
     }
 

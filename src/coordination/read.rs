@@ -1,4 +1,4 @@
-//! Get (REPLICATION.md, section 4): the local replica first, digests to the others, hedged when they are
+//! Get (REPLICATION.md, section 4): the local replica first, its summary to the others, hedged when they are
 //! slow. Where replies differ, the read goes on in `read_repair.rs`.
 
 use bytes::Bytes;
@@ -11,13 +11,14 @@ use crate::config::ReadFanout;
 use crate::failpoints::{self, PlantedBug};
 use crate::failure::PeerState;
 use crate::limits::ANSWER_VALUES_LEN_MAX;
+use crate::merkle::LeafSum;
 use crate::message::client::{ClientReply, ExplainStep, Got, RequestError};
 use crate::quorum::{Places, Progress, Tracker};
 use crate::replica::{
-    Action, ClientWrite, Excerpt, RecordReply, ReplicaError, ReplicaReply, siblings_of,
+    Action, ClientWrite, Excerpt, RecordReply, ReplicaError, ReplicaReply, Summary, siblings_of,
 };
 use crate::time::Moment;
-use crate::version::{Digest, History, Record};
+use crate::version::{History, Record};
 
 #[derive(Debug)]
 pub(super) struct Read {
@@ -30,8 +31,8 @@ pub(super) struct Read {
     unproven: usize,
     merge: ReadMerge,
     asked: Places,
-    /// The digest of the local record, once it was read.
-    digest: Option<Digest>,
+    /// The local record, once it was read.
+    summary: Option<Summary>,
     hedge_at: Moment,
     hedged: bool,
     stopwatch: Stopwatch,
@@ -60,7 +61,7 @@ impl Read {
             unproven: usize::MAX,
             merge: ReadMerge::default(),
             asked: Places::default(),
-            digest: None,
+            summary: None,
             hedge_at: step.now.after(step.options.hedge_after(step.p95)),
             hedged: false,
             stopwatch: Stopwatch::default(),
@@ -70,7 +71,8 @@ impl Read {
         match step.take_place_of_a_reader() {
             Some(local) => {
                 step.common.seats.expect(local, &mut read.tracker);
-                read.ask(local, step);
+                read.asked.insert(local);
+                step.read_locally(local, Action::ReadWithLeaf);
             }
             None => {
                 read.ask_enough(step);
@@ -102,7 +104,12 @@ impl Read {
             }
             ReplicaReply::Got(record) => {
                 if step.get_ended(place) {
-                    self.got(place, record, step);
+                    self.got(place, record, None, step);
+                }
+            }
+            ReplicaReply::GotWithLeaf(record, leaf) => {
+                if step.get_ended(place) {
+                    self.got(place, RecordReply::Record(record), Some(leaf), step);
                 }
             }
             ReplicaReply::Stored(outcome) => {
@@ -146,7 +153,13 @@ impl Read {
         }
     }
 
-    fn got<C>(&mut self, place: usize, reply: RecordReply, step: &mut Step<'_, C>) {
+    fn got<C>(
+        &mut self,
+        place: usize,
+        reply: RecordReply,
+        leaf: Option<LeafSum>,
+        step: &mut Step<'_, C>,
+    ) {
         let local = step.is_local(place);
         if !local {
             step.p95.observe(step.now.since(step.common.started));
@@ -166,7 +179,8 @@ impl Read {
             self.proof = Proof::Idle;
             self.seen = History::new();
         } else if local {
-            self.digest = self.merge.compare_with(place);
+            let digest = self.merge.compare_with(place);
+            self.summary = digest.map(|digest| Summary { digest, leaf });
         }
         step.common.seats.acknowledge(place, &mut self.tracker);
         if step.common.is_answered() {
@@ -240,7 +254,7 @@ impl Read {
             if self.lacking(silent, step).is_empty() {
                 return;
             }
-            if let Some(fallback) = step.get_from_fallback(owner, self.digest) {
+            if let Some(fallback) = step.get_from_fallback(owner, self.summary) {
                 self.asked.insert(fallback);
                 self.tracker.await_fallback(owner);
             }
@@ -267,7 +281,7 @@ impl Read {
     /// Sends a get. Returns false if the owner can't be asked: it counts as failed then.
     fn ask<C>(&mut self, place: usize, step: &mut Step<'_, C>) -> bool {
         self.asked.insert(place);
-        let sent = step.send_get(place, self.digest);
+        let sent = step.send_get(place, self.summary);
         match &sent {
             Ok(()) if step.is_local(place) => {}
             Ok(()) => self.stopwatch.start(place, step.now),

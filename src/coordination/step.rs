@@ -21,11 +21,11 @@ use crate::message::client::{ClientReply, Explain, ExplainStep, RequestError};
 use crate::message::replica::{Address, ReplicaGetItem, ReplicaPutItem};
 use crate::node::{NodeId, OperationId};
 use crate::quorum::{Places, Quorum, Tally};
-use crate::replica::{Action, Command, RecordReply, ReplicaError, ReplicaReply};
+use crate::replica::{Action, Command, RecordReply, ReplicaError, ReplicaReply, Summary};
 use crate::ring::Target;
 use crate::store::Durability;
 use crate::time::Moment;
-use crate::version::{Context, ContextSecret, Digest};
+use crate::version::{Context, ContextSecret};
 
 /// What reads, writes, forwards and repairs have in common.
 #[derive(Debug)]
@@ -253,14 +253,13 @@ impl<C> Step<'_, C> {
     pub(super) fn send_get(
         &mut self,
         place: usize,
-        digest: Option<Digest>,
+        summary: Option<Summary>,
     ) -> Result<(), ReplicaError> {
         if self.common.gets.contains(place) {
             return Err(ReplicaError::CreditsSpent);
         }
         if self.is_local(place) {
-            self.common.gets.insert(place);
-            self.execute(Action::Read(digest));
+            self.read_locally(place, Action::Read(summary));
             return Ok(());
         }
         let owner = self.common.seats.node(place);
@@ -269,11 +268,17 @@ impl<C> Step<'_, C> {
         let item = ReplicaGetItem {
             operation: self.id,
             address: self.common.address(),
-            digest,
+            summary,
             fallback: !self.common.seats.is_owner(place),
         };
         self.effects.push(Effect::Get(owner, item));
         Ok(())
+    }
+
+    /// Sends a read to this shard's own replica, which has that place.
+    pub(super) fn read_locally(&mut self, place: usize, read: Action) {
+        self.common.gets.insert(place);
+        self.execute(read);
     }
 
     fn take_credits(&mut self, place: usize, bytes: usize) -> Result<(), ReplicaError> {
@@ -301,7 +306,9 @@ impl<C> Step<'_, C> {
         let durability = match (&action, target.bucket.durability, self.common.durability()) {
             // The local copy of a buffered write goes into the next group commit.
             (Action::Write(_), _, Durability::Buffered) => Durability::Marked,
-            (Action::Read(_), BucketDurability::Buffered, _) => Durability::Buffered,
+            (Action::Read(_) | Action::ReadWithLeaf, BucketDurability::Buffered, _) => {
+                Durability::Buffered
+            }
             (_, _, durability) => durability,
         };
         let command = Command {

@@ -54,7 +54,7 @@ impl Write {
                     self.stored(place, outcome, step);
                 }
             }
-            ReplicaReply::Got(_) | ReplicaReply::Processed(_) => {}
+            ReplicaReply::Got(_) | ReplicaReply::GotWithLeaf(..) | ReplicaReply::Processed(_) => {}
         }
     }
 

@@ -6,7 +6,7 @@ use bytes::{Bytes, BytesMut};
 
 use super::node::{LEAVES, TreeNode, leaf_of};
 use super::tree::SliceTree;
-use super::{Fingerprint, LeafKey, Sum};
+use super::{Fingerprint, LeafKey, LeafSum, Sum};
 use crate::key::PartitionId;
 use crate::store::{Batch, Family, SliceId, StoredKey};
 use crate::util::UnorderedMap;
@@ -108,6 +108,12 @@ impl Forest {
             self.load(key, None);
             self.changed.push(key);
         }
+    }
+
+    /// The sum of the leaf of a key; nothing if it is unknown.
+    pub fn leaf_sum(&self, key: &StoredKey) -> Option<LeafSum> {
+        let leaf = TreeNode::leaf(key.slice(), leaf_of(key.hash(), self.partition_bits));
+        self.sum(leaf).map(|sum| LeafSum(sum.short()))
     }
 
     /// The sum of a node; nothing if it is unknown.

@@ -65,6 +65,6 @@ pub use scrub::{Scrub, Scrubbed};
 pub use set_sums::{Difference, SetSums};
 pub use slice_clock::SliceClock;
 pub use store_mark::{StoreAge, StoreMark};
-pub use sum::{Fingerprint, Sum};
+pub use sum::{Fingerprint, LeafSum, Sum};
 pub use takeover::Takeover;
 pub use transfer::Transfer;

@@ -1,5 +1,6 @@
 //! Fingerprints of records, and their sums.
 
+use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_128_with_seed;
 
 use crate::key::KeyHash;
@@ -20,6 +21,10 @@ impl Fingerprint {
         self.0 as u64
     }
 }
+
+/// The sum of a key's leaf, as peers compare it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LeafSum(pub u64);
 
 /// The bytes of a stored sum.
 const LEN: usize = 20;

@@ -55,8 +55,8 @@ impl SliceTree {
     /// The sum of a node; nothing if one of its leaves is unknown.
     pub(super) fn sum(&self, node: TreeNode) -> Option<Sum> {
         let range = node.leaves();
-        let mut unknown = self.unknown.iter();
-        if unknown.any(|leaf| range.contains(&usize::from(*leaf))) {
+        let first_unknown = self.unknown.range(range.start as u16..).next();
+        if first_unknown.is_some_and(|leaf| range.contains(&usize::from(*leaf))) {
             return None;
         }
         let mut sum = Sum::default();

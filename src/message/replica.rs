@@ -11,9 +11,8 @@ use crate::key::BucketId;
 use crate::layout::View;
 use crate::message::Kind;
 use crate::node::{NodeId, OperationId};
-use crate::replica::{RecordReply, ReplicaError};
+use crate::replica::{RecordReply, ReplicaError, Summary};
 use crate::time::WallTime;
-use crate::version::Digest;
 
 /// Bucket and key of a record.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -80,8 +79,8 @@ pub struct ReplicaGetItem {
     pub operation: OperationId,
     /// Bucket and key.
     pub address: Address,
-    /// Digest of the coordinator's record: a replica with the same record replies `Same`.
-    pub digest: Option<Digest>,
+    /// The coordinator's record: a replica with the same one replies `Same`.
+    pub summary: Option<Summary>,
     /// True if the receiver is asked as a fallback: it need not own the key.
     pub fallback: bool,
 }

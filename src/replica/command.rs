@@ -5,12 +5,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::reply::{RecordReply, ReplicaError};
-use crate::merkle::SliceClock;
+use super::summary::Summary;
+use crate::merkle::{LeafSum, SliceClock};
 use crate::message::client::RequestError;
 use crate::node::{NodeId, OperationId};
 use crate::store::{Durability, StoredKey, Submission, Ticket};
 use crate::time::WallTime;
-use crate::version::{Attributes, ConflictRule, Context, Digest, Dot, RequestId};
+use crate::version::{Attributes, ConflictRule, Context, Dot, RequestId};
 
 /// An action on one key. `A` is the handle of its sender.
 #[derive(Clone, Debug)]
@@ -46,8 +47,10 @@ pub enum Action {
     Rewrite,
     /// Merges the state of enough other owners, which may also replace a corrupt record.
     Repair(Bytes),
-    /// Returns the record, or `Same` if it has this digest.
-    Read(Option<Digest>),
+    /// Returns the record, or `Same` if it has this summary.
+    Read(Option<Summary>),
+    /// Returns the record, with the sum of its leaf if there are both.
+    ReadWithLeaf,
     /// Tells whether the replica has processed these dots of the key's slice.
     HasProcessed(Vec<Dot>),
     /// Records that these owners have missed the record.
@@ -88,7 +91,10 @@ impl Delivery {
 impl<A> Command<A> {
     /// Whether the reply says what the replica has.
     pub fn is_read(&self) -> bool {
-        matches!(self.action, Action::Read(_) | Action::HasProcessed(_))
+        matches!(
+            self.action,
+            Action::Read(_) | Action::ReadWithLeaf | Action::HasProcessed(_)
+        )
     }
 
     /// The same command from another sender.
@@ -127,7 +133,7 @@ impl<A> Command<A> {
     /// The reply to a command that has failed.
     pub(super) fn failure(&self, error: ReplicaError) -> ReplicaReply {
         match self.action {
-            Action::Read(_) => ReplicaReply::Got(RecordReply::Failed(error)),
+            Action::Read(_) | Action::ReadWithLeaf => ReplicaReply::Got(RecordReply::Failed(error)),
             Action::HasProcessed(_) => ReplicaReply::Processed(false),
             Action::Write(_)
             | Action::Merge(_)
@@ -215,15 +221,27 @@ pub enum ReplicaReply {
     Stored(Result<(), ReplicaError>),
     /// The record was read, or could not be.
     Got(RecordReply),
+    /// The record was read, and its leaf had this sum at that moment.
+    GotWithLeaf(Bytes, LeafSum),
     /// Whether the replica has processed all dots.
     Processed(bool),
+}
+
+impl RecordReply {
+    /// The reply to [`Action::ReadWithLeaf`].
+    pub(super) fn with_leaf(self, leaf: Option<LeafSum>) -> ReplicaReply {
+        match (self, leaf) {
+            (Self::Record(record), Some(leaf)) => ReplicaReply::GotWithLeaf(record, leaf),
+            (reply, _) => ReplicaReply::Got(reply),
+        }
+    }
 }
 
 impl ReplicaReply {
     /// The same reply from a store that has failed.
     pub(super) fn failed(&self, error: ReplicaError) -> Self {
         match self {
-            Self::Got(_) => Self::Got(RecordReply::Failed(error)),
+            Self::Got(_) | Self::GotWithLeaf(..) => Self::Got(RecordReply::Failed(error)),
             Self::Processed(_) => Self::Processed(false),
             Self::Prepared(_) | Self::Refused(_) | Self::Stored(_) => Self::Stored(Err(error)),
         }

@@ -194,7 +194,7 @@ impl<A: Clone> Replica<A> {
         if self.is_same(&command) {
             return effects.push(command.reply(ReplicaReply::Got(RecordReply::Same)));
         }
-        let writes = !matches!(command.action, Action::Read(_));
+        let writes = !command.is_read();
         if !writes && let Some(len) = self.large_reads.has_to_wait(&command.key) {
             return self.postpone(command, len, effects);
         }
@@ -209,13 +209,10 @@ impl<A: Clone> Replica<A> {
         self.begin(command, store, entropy, effects);
     }
 
-    /// Whether a read has the digest of a written record in memory. Such reads need neither a load nor a
+    /// Whether memory shows that a read has the summary of a written record. Such reads need neither a load nor a
     /// turn among the large ones.
     fn is_same(&mut self, command: &Command<A>) -> bool {
-        let Action::Read(Some(digest)) = command.action else {
-            return false;
-        };
-        self.pipeline.written_digest(&command.key) == Some(digest)
+        matches!(&command.action, Action::Read(Some(summary)) if self.pipeline.has_written(&command.key, summary))
     }
 
     fn postpone(&mut self, command: Command<A>, len: usize, effects: &mut Vec<Effect<A>>) {
@@ -421,7 +418,8 @@ impl<A: Clone> Replica<A> {
                 .replace(&command.key, Replaced::Unreadable, None);
             self.lose(command, origin, effects);
         }
-        let decision = self.policy.decide(command, found, &self.pipeline.clocks);
+        let Pipeline { clocks, trees, .. } = &self.pipeline;
+        let decision = self.policy.decide(command, found, clocks, trees);
         if command.stands_in_for.is_some() && decision.writes() {
             self.policy.counters.hints += 1;
         }

@@ -31,6 +31,7 @@ mod policy;
 mod reply;
 mod seen;
 mod settling;
+mod summary;
 mod write;
 
 pub use command::{
@@ -39,3 +40,4 @@ pub use command::{
 pub(crate) use excerpt::{Excerpt, siblings_of};
 pub use machine::Replica;
 pub use reply::{RecordReply, ReplicaError};
+pub use summary::Summary;

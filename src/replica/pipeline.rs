@@ -17,6 +17,7 @@ use super::hints::{HintChange, HintWriter};
 use super::overlay::Overlay;
 use super::policy::Found;
 use super::reply::ReplicaError;
+use super::summary::Summary;
 use crate::entropy::Entropy;
 use crate::failpoints::{self, PlantedBug};
 use crate::handoff::HintRoom;
@@ -27,7 +28,7 @@ use crate::store::{
     Batch, DirtySlice, Durability, Family, SliceId, StoreError, StoredKey, Submission, Ticket,
 };
 use crate::time::WallTime;
-use crate::version::{Digest, Origin, Record};
+use crate::version::{Origin, Record};
 
 /// Leaves enough numbers to count up from a random start for as long as any process runs.
 const TICKET_HEADROOM_BITS: u32 = 16;
@@ -171,10 +172,13 @@ impl<A: Clone> Pipeline<A> {
     }
 
     pub(super) fn prefetch(&self, commands: &[Command<A>]) {
+        // Their leaves answer most of the others.
+        let is_compared = |command: &&Command<A>| matches!(command.action, Action::Read(Some(_)));
+        let needing_records = commands.iter().filter(|command| !is_compared(command));
         self.cache
+            .prefetch(needing_records.map(|command| &command.key));
+        self.trees
             .prefetch(commands.iter().map(|command| &command.key));
-        let writes = commands.iter().filter(|command| !command.is_read());
-        self.trees.prefetch(writes.map(|command| &command.key));
     }
 
     /// The state of a key, if memory has it.
@@ -183,12 +187,11 @@ impl<A: Clone> Pipeline<A> {
         queued.or_else(|| self.cache.get(key).map(Found::Record))
     }
 
-    /// The digest of a key's record, if the record is written and memory holds it.
-    pub(super) fn written_digest(&mut self, key: &StoredKey) -> Option<Digest> {
-        if self.overlay.get(key).is_some() {
-            return None;
-        }
-        self.cache.digest(key)
+    /// Whether memory shows that the record of a key is written, and has this summary.
+    pub(super) fn has_written(&mut self, key: &StoredKey, summary: &Summary) -> bool {
+        self.overlay.get(key).is_none()
+            && (summary.has_leaf(self.trees.leaf_sum(key))
+                || self.cache.digest(key) == Some(summary.digest))
     }
 
     /// Caches a record that was read from the store.

@@ -18,7 +18,7 @@ use crate::counters::ReplicaCounters;
 use crate::entropy::Entropy;
 use crate::failpoints::{self, PlantedBug};
 use crate::limits::{BURST_ANSWER_BYTES_MAX, CORRUPT_KEYS_MAX};
-use crate::merkle::{Clocks, Replaced, SliceClock};
+use crate::merkle::{Clocks, Forest, Replaced, SliceClock};
 use crate::message::client::RequestError;
 use crate::node::ShardId;
 use crate::store::StoredKey;
@@ -126,9 +126,19 @@ impl Policy {
         command: &'a Command<A>,
         found: Found,
         clocks: &Clocks,
+        trees: &Forest,
     ) -> Decision<'a> {
         match &command.action {
-            Action::Read(digest) => Decision::ReplyOnceDurable(self.read(*digest, found)),
+            Action::Read(summary) => {
+                let digest = summary.map(|summary| summary.digest);
+                Decision::ReplyOnceDurable(ReplicaReply::Got(self.read(digest, found)))
+            }
+            Action::ReadWithLeaf => {
+                let reply = self
+                    .read(None, found)
+                    .with_leaf(trees.leaf_sum(&command.key));
+                Decision::ReplyOnceDurable(reply)
+            }
             Action::Merge(record) => self.merge(command, (record, None), found, clocks),
             Action::Exchange(exchanged) => {
                 let Exchanged { record, clock } = &**exchanged;
@@ -214,8 +224,8 @@ impl Policy {
         })
     }
 
-    fn read(&mut self, digest: Option<Digest>, found: Found) -> ReplicaReply {
-        ReplicaReply::Got(match found {
+    fn read(&mut self, digest: Option<Digest>, found: Found) -> RecordReply {
+        match found {
             Found::Nothing => RecordReply::Absent,
             Found::Corrupt => RecordReply::Failed(ReplicaError::Corrupt),
             Found::Record(record)
@@ -224,7 +234,7 @@ impl Policy {
                 RecordReply::Same
             }
             Found::Record(record) => self.whole(record),
-        })
+        }
     }
 
     /// The whole record, unless the burst has already sent enough bytes.

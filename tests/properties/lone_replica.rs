@@ -95,10 +95,17 @@ impl World {
     /// Asks for the records of keys that are not in memory, in one burst, and says how many of
     /// them the disk is asked for; the others are answered at once.
     pub fn cold_reads(&mut self, keys: &[StoredKey]) -> (usize, Vec<ReplicaReply>) {
+        self.cold_burst(keys.iter().map(|key| command(key, Action::Read(None))))
+    }
+
+    /// The same for any commands. Nothing of the burst is written.
+    pub fn cold_burst(
+        &mut self,
+        commands: impl IntoIterator<Item = Command<()>>,
+    ) -> (usize, Vec<ReplicaReply>) {
         self.store.set_cold(true);
         let (mut effects, random) = (Vec::new(), &mut self.random);
-        for key in keys {
-            let command = command(key, Action::Read(None));
+        for command in commands {
             self.replica
                 .execute(command, &self.store, random, &mut effects);
         }

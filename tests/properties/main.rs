@@ -48,6 +48,7 @@ mod set_sums;
 mod settling;
 mod siblings;
 mod spread;
+mod summaries;
 mod twins;
 mod world;
 mod wrong_clocks;

@@ -24,7 +24,8 @@ enum Shown {
 use Shown::{By, In};
 
 /// Each bug, and what shows it soonest.
-const BUGS: [(PlantedBug, Shown); 91] = [
+const BUGS: [(PlantedBug, Shown); 92] = [
+    (PlantedBug::ConfirmAnyLeaf, By(THREE_NODES)),
     (
         PlantedBug::TrustAReplacedStore,
         In(cases::lost_stores::that_were_replaced),

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use cartwheel::key::BucketId;
 use cartwheel::layout::{Phase, View};
+use cartwheel::merkle::LeafSum;
 use cartwheel::message::Kind;
 use cartwheel::message::client::RequestError;
 use cartwheel::message::replica::{
@@ -11,7 +12,7 @@ use cartwheel::message::replica::{
     ReplicaStored,
 };
 use cartwheel::node::{NodeId, OperationId};
-use cartwheel::replica::{RecordReply, ReplicaError};
+use cartwheel::replica::{RecordReply, ReplicaError, Summary};
 use cartwheel::time::WallTime;
 use cartwheel::version::Digest;
 
@@ -62,13 +63,14 @@ fn puts() -> Vec<Example> {
 }
 
 fn gets() -> Vec<Example> {
-    let item = |slot, digest, fallback| ReplicaGetItem {
+    let item = |slot, summary, fallback| ReplicaGetItem {
         operation: operation(slot),
         address: address(),
-        digest,
+        summary,
         fallback,
     };
-    let digest = Some(Digest(*b"sixteen byte sum"));
+    let digest = Digest(*b"sixteen byte sum");
+    let summary = |leaf| Some(Summary { digest, leaf });
     let items = (1..).zip(answers());
     vec![
         request(
@@ -77,8 +79,8 @@ fn gets() -> Vec<Example> {
                 view: VIEW,
                 items: vec![
                     item(1, None, false),
-                    item(2, digest, false),
-                    item(3, digest, true),
+                    item(2, summary(Some(LeafSum(0x0102_0304_0506_0708))), false),
+                    item(3, summary(None), true),
                 ],
             },
         ),

@@ -45,7 +45,7 @@ impl fmt::Debug for Body {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Put(item) => write!(out, "put {} {}", id(item.operation), dots(&item.record)),
-            Self::Get(item) => write!(out, "get {} {:?}", id(item.operation), item.digest),
+            Self::Get(item) => write!(out, "get {} {:?}", id(item.operation), item.summary),
             Self::Forward(item) => write!(out, "forward {}", id(item.operation)),
             Self::Stored(operation, outcome) => {
                 write!(out, "stored {} {outcome:?}", id(*operation))

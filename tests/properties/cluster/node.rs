@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use cartwheel::coordination::{ClientRequest, Coordinator, CoordinatorOptions, Effect as Wish};
 use cartwheel::entropy::Entropy;
 use cartwheel::layout::{Phase, View};
+use cartwheel::merkle::{Clocks, Forest, LeafLoad};
 use cartwheel::message::client::ClientReply;
 use cartwheel::node::{NodeId, OperationId, ShardId};
 use cartwheel::replica::{Action, Command, Effect, Replica, ReplicaReply};
@@ -118,6 +119,8 @@ impl Node {
             around.cache_bytes,
             &mut around.random,
         );
+        let trees = self.trees(around.ring.layout().partition_bits());
+        self.replica.open(trees, Clocks::default());
         let members = around
             .ring
             .layout()
@@ -127,6 +130,17 @@ impl Node {
         for peer in members.filter(|peer| *peer != self.id && !self.down.contains(peer)) {
             self.coordinator.on_peer_up(peer);
         }
+    }
+
+    /// The stored trees, by which owners confirm reads.
+    fn trees(&self, partition_bits: u8) -> Forest {
+        let mut load = LeafLoad::new(partition_bits, SHARD, 1);
+        let range = load.range();
+        let stored = self
+            .store
+            .scan(range.family, &range.from, &range.until, usize::MAX);
+        let read = stored.and_then(|stored| range.read(stored.into_iter().map(Ok)));
+        load.loaded(read).expect("one range has all leaves")
     }
 
     /// Whether the store has failed, so that the node has to start again.
@@ -185,7 +199,7 @@ impl Node {
                 return self.serve(command, around);
             }
             Body::Get(item) => {
-                let action = Action::Read(item.digest);
+                let action = Action::Read(item.summary);
                 let asked = (from, item.operation);
                 return self.serve(command(asked, Durability::Synced, action, around), around);
             }
@@ -355,6 +369,7 @@ impl Node {
                         ReplicaReply::Got(answer) => Body::Got(operation, answer),
                         ReplicaReply::Prepared(_)
                         | ReplicaReply::Refused(_)
+                        | ReplicaReply::GotWithLeaf(..)
                         | ReplicaReply::Processed(_) => continue,
                     };
                     self.send(to, body, outcome, around);

@@ -1,0 +1,25 @@
+//! What a coordinator tells other owners of its record, so that they need neither send nor read theirs (decision 67).
+
+use serde::{Deserialize, Serialize};
+
+use crate::failpoints::{self, PlantedBug};
+use crate::merkle::LeafSum;
+use crate::version::Digest;
+
+/// The record of one replica in a few bytes. A replica with the same record replies `Same`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Summary {
+    /// The digest of the record.
+    pub digest: Digest,
+    /// The sum of its leaf at the moment when the record was read; nothing if that is unknown. A replica with the same
+    /// sum has the same records in that leaf.
+    pub leaf: Option<LeafSum>,
+}
+
+impl Summary {
+    /// Whether both sums are known, and equal.
+    pub(super) fn has_leaf(&self, sum: Option<LeafSum>) -> bool {
+        let is_equal = self.leaf == sum || failpoints::is_planted(PlantedBug::ConfirmAnyLeaf);
+        self.leaf.is_some() && is_equal
+    }
+}
