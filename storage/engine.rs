@@ -31,6 +31,7 @@ pub(crate) struct Engine {
     db: DB,
     from_memory: ReadOptions,
     from_disk: ReadOptions,
+    uncached: ReadOptions,
     unsynced: WriteOptions,
     mark: SyncedMark,
     /// Whether it has lost synced writes, which was accepted.
@@ -84,6 +85,7 @@ impl Engine {
             db,
             from_memory: tuning::from_memory(),
             from_disk: ReadOptions::default(),
+            uncached: tuning::uncached(),
             unsynced: tuning::unsynced(),
             mark,
             has_lost,
@@ -118,7 +120,11 @@ impl Engine {
             let mut found = self.scan(family, key, &[key, &[0]].concat(), 1)?;
             return Ok(found.pop().map(|(_, value)| value));
         }
-        let value = self.value(family, key, &self.from_disk)?;
+        let options = match family {
+            Family::Objects => &self.uncached,
+            _ => &self.from_disk,
+        };
+        let value = self.value(family, key, options)?;
         let value = value.map_err(|error| failed(StoreOperation::Read, error))?;
         Ok(value.as_ref().map(copied))
     }

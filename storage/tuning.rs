@@ -202,10 +202,16 @@ pub(crate) fn from_memory() -> ReadOptions {
     options
 }
 
+/// Reads without keeping the block. Replicas cache records, whose neighbours in a block are random (decision 67).
+pub(crate) fn uncached() -> ReadOptions {
+    let mut options = ReadOptions::default();
+    options.fill_cache(false);
+    options
+}
+
 /// Reads a range once: it must not push hot blocks out of the cache.
 pub(crate) fn range(until: &[u8]) -> ReadOptions {
-    let mut options = ReadOptions::default();
+    let mut options = uncached();
     options.set_iterate_upper_bound(until);
-    options.fill_cache(false);
     options
 }

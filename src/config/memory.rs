@@ -1,8 +1,8 @@
 //! The memory of a node, and how it is divided.
 //!
 //! ```text
-//!   "50%" or "512MiB" ─► bytes ─► reserve, memtables ─► half of the rest: whole records
-//!                                                       the other half: blocks of files
+//!   "50%" or "512MiB" ─► bytes ─► reserve, memtables ─► the rest: whole records,
+//!                                                       and a few blocks of files
 //! ```
 
 use serde::{Deserialize, Deserializer, de};
@@ -28,6 +28,9 @@ const FIXED_BYTES: u64 = 96 * MIB;
 /// The part for what grows with data and load: filters and indexes of files, requests in flight, and freed memory that the
 /// allocator still holds.
 const GROWING_PART: u64 = 5;
+
+/// The part of the caches for blocks. These are of hints and extensions alone (decision 67).
+const BLOCKS_PART: u64 = 16;
 
 /// A budget as it is configured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -125,8 +128,8 @@ impl MemoryBudget {
         let reserve = FIXED_BYTES.min(bytes / 3) + bytes / GROWING_PART;
         let caches = bytes - reserve - memtable * MEMTABLES_PARTS;
         Ok(MemoryParts {
-            record_cache: caches / 2,
-            block_cache: caches / 2,
+            record_cache: caches - caches / BLOCKS_PART,
+            block_cache: caches / BLOCKS_PART,
             memtable,
         })
     }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use cartwheel::fixed_settings::FixedSettings;
 use cartwheel::node::{ClusterId, NodeId, StoreId};
-use cartwheel::store::{Durability, Family, Peek, ReplicaStore};
+use cartwheel::store::{Batch, Durability, Family, Peek, ReplicaStore};
 use cartwheel::version::SecretDigest;
 use cartwheel_storage::{OpenOptions, RocksStore};
 use tempfile::TempDir;
@@ -97,16 +97,21 @@ pub fn copy_files(from: &Path, to: &Path) {
 
 /// Reopening writes the log's records into files whose blocks are not cached yet.
 #[test]
-fn a_loaded_value_stays_in_memory() {
-    let subject = Rocks::new();
-    let shard = Shard::attach(&subject, 0, 1);
-    shard.put(&key(1), b"value", Durability::Synced);
-    shard.wait_for(1);
-    let subject = subject.killed();
-    let shard = Shard::attach(&subject, 0, 1);
-    let peek = |number| subject.store.peek(Family::Objects, &key(number)).unwrap();
-    assert_eq!(peek(1), Peek::NotInMemory);
-    assert_eq!(peek(2), Peek::Absent, "the filter is always in memory");
-    assert_eq!(shard.load(Family::Objects, &key(1)).unwrap(), "value");
-    assert_eq!(peek(1), Peek::Found("value".into()));
+fn a_loaded_value_stays_in_memory_unless_it_is_a_record() {
+    let kept = [
+        (Family::Extension(EXTENSION), Peek::Found("value".into())),
+        (Family::Objects, Peek::NotInMemory),
+    ];
+    for (family, kept) in kept {
+        let (subject, mut batch) = (Rocks::new(), Batch::new());
+        batch.put(family, key(1), "value".into());
+        Shard::attach(&subject, 0, 1).commit(batch, Durability::Synced);
+        let subject = subject.killed();
+        let shard = Shard::attach(&subject, 0, 1);
+        let peek = |number| subject.store.peek(family, &key(number)).unwrap();
+        assert_eq!(peek(1), Peek::NotInMemory);
+        assert_eq!(peek(2), Peek::Absent, "the filter is always in memory");
+        assert_eq!(shard.load(family, &key(1)).unwrap(), "value");
+        assert_eq!(peek(1), kept);
+    }
 }
