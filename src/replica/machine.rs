@@ -33,7 +33,9 @@ pub struct Replica<A> {
     policy: Policy,
     pipeline: Pipeline<A>,
     loads: Loads<A>,
-    peeks: Peeks,
+    read_peeks: Peeks,
+    /// Counted apart: a filter tells the write of a new key at once, also while reads find nothing in memory.
+    write_peeks: Peeks,
     large_reads: LargeReads<A>,
     failed: Option<StoreError>,
 }
@@ -50,7 +52,8 @@ impl<A: Clone> Replica<A> {
             policy: Policy::new(shard, secret, entropy),
             pipeline: Pipeline::new(shard, cache_bytes, entropy),
             loads: Loads::default(),
-            peeks: Peeks::default(),
+            read_peeks: Peeks::default(),
+            write_peeks: Peeks::default(),
             large_reads: LargeReads::default(),
             failed: None,
         }
@@ -272,13 +275,16 @@ impl<A: Clone> Replica<A> {
         }
     }
 
-    /// Only reads leave out peeks: a filter tells a write at once that its key is new.
     fn peek(&mut self, command: &Command<A>, store: &dyn ReplicaStore) -> Result<Peek, StoreError> {
-        if command.is_read() && self.peeks.skips_next() {
+        let peeks = match command.is_read() {
+            true => &mut self.read_peeks,
+            false => &mut self.write_peeks,
+        };
+        if peeks.skips_next() {
             return Ok(Peek::NotInMemory);
         }
         let found = store.peek(Family::Objects, command.key.as_bytes())?;
-        self.peeks.ended(found != Peek::NotInMemory);
+        peeks.ended(found != Peek::NotInMemory);
         Ok(found)
     }
 

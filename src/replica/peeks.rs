@@ -1,4 +1,4 @@
-//! Whether a read should look into the store's memory before it goes to the disk.
+//! Whether a command should look into the store's memory before it goes to the disk.
 //!
 //! A peek that fails has searched the filters and an index, and the load searches them again. With data far larger
 //! than the caches nearly all fail.
