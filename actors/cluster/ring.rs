@@ -10,7 +10,7 @@ use actix::{Actor, AsyncContext, Context, Handler, Message, ResponseActFuture, S
 use bytes::Bytes;
 use cartwheel::layout::{Layout, LayoutState};
 use cartwheel::membership::MemberList;
-use cartwheel::merkle::StoreMark;
+use cartwheel::merkle::{Completeness, StoreMark};
 use cartwheel::message::client::RequestError;
 use cartwheel::node::{NodeId, ShardId};
 use cartwheel::ring::Ring;
@@ -32,7 +32,7 @@ pub struct RingActor {
     node: NodeId,
     pub(super) ring: Snapshot<Ring>,
     pub(super) store: Arc<dyn ReplicaStore>,
-    pub(super) mark: Arc<Board<StoreMark>>,
+    pub(super) completeness: Arc<Board<Completeness>>,
     pub(super) vote: EpochVote,
     /// The newest layout that was given to the disk.
     saving: Option<LayoutState>,
@@ -48,14 +48,14 @@ impl RingActor {
         node: NodeId,
         ring: Snapshot<Ring>,
         store: Arc<dyn ReplicaStore>,
-        mark: Arc<Board<StoreMark>>,
+        completeness: Arc<Board<Completeness>>,
         store_failed: Fatal,
     ) -> Result<Self, StoreError> {
         let mut actor = Self {
             node,
             ring,
             store,
-            mark,
+            completeness,
             vote: EpochVote::default(),
             saving: None,
             waiting: BTreeMap::new(),
@@ -208,7 +208,7 @@ impl Handler<SaveMark> for RingActor {
     type Result = Saved<()>;
 
     fn handle(&mut self, _: SaveMark, _: &mut Self::Context) -> Saved<()> {
-        let mark = self.mark.lock().to_bytes();
+        let mark = self.completeness.lock().mark.to_bytes();
         self.save(Bytes::from_static(StoreMark::KEY), mark)
     }
 }

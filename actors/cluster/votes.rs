@@ -53,7 +53,12 @@ impl RingActor {
         if own != turn {
             return unfit(format!("it follows {own}"));
         }
-        if self.mark.lock().is_behind(self.ring.read().layout()) {
+        if self
+            .completeness
+            .lock()
+            .mark
+            .is_behind(self.ring.read().layout())
+        {
             return unfit("its store is new, and has not heard of the newest epoch".to_owned());
         }
         if !ballot.is_of_all() && self.may_have_lost_vote(turn) {
@@ -78,7 +83,7 @@ impl RingActor {
 
     /// A new store does not know on which buckets of an epoch it has voted.
     fn may_have_lost_vote(&self, after: Turn) -> bool {
-        let mark = self.mark.lock();
+        let mark = &self.completeness.lock().mark;
         mark.lost_vote_after == after.epoch || !mark.is_complete
     }
 

@@ -37,7 +37,7 @@ impl NodeParts {
             node,
             self.ring.clone(),
             Arc::clone(store),
-            self.services.rebuild.mark(),
+            self.services.rebuild.completeness(),
             Arc::clone(&self.options.fatal),
         )?;
         let ring_address = ring.address();

@@ -154,7 +154,7 @@ impl AntiEntropyParts {
     ) -> Result<Exchange, ComparisonError> {
         let age = self.rebuild.next_age();
         // After a restart the peer that knows of a loss may be down.
-        let has_lost = self.rebuild.mark().lock().has_lost;
+        let has_lost = self.rebuild.completeness().lock().mark.has_lost;
         if age.is_some() || has_lost {
             self.save_mark().await?;
         }

@@ -1,12 +1,12 @@
 //! The state of a rebuild, shared by all who reply for the store or learn of its peers.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::membership::MemberList;
-use cartwheel::merkle::{Exchanged, Rebuild, SliceState, StoreAge, StoreMark, Transfer};
+use cartwheel::merkle::{Completeness, Exchanged, SliceState, StoreAge, StoreMark, Transfer};
 use cartwheel::message::client::TransferDescription;
 use cartwheel::message::hello::StoreState;
 use cartwheel::node::{IncarnationId, NodeId, StoreId};
@@ -29,14 +29,11 @@ pub struct StoreRebuild {
     ring: Snapshot<Ring>,
     /// Does not keep the store open: links outlive it at the end of the node.
     store: Weak<dyn ReplicaStore>,
-    mark: Arc<Board<StoreMark>>,
-    /// Whether the mark says that the store is complete.
-    is_complete: AtomicBool,
+    completeness: Arc<Board<Completeness>>,
+    /// A copy for the shards, which need no lock once the store is complete. It changes under that lock.
+    is_new: AtomicBool,
     /// Whether a record was queued since the start. A scan does not show it yet.
     has_queued: AtomicBool,
-    /// The rebuilds that peers have caused. It changes under the lock of the mark.
-    losses: AtomicU64,
-    progress: Board<Rebuild>,
     /// The copy of the records, for operators.
     pub transfer: Board<Transfer>,
 }
@@ -52,63 +49,53 @@ impl StoreRebuild {
         let (store, key) = (&*runtime.store, StoreMark::KEY);
         let mark = read_metadata(store, key, "mark of the store", StoreMark::parse)?;
         let mark = mark.unwrap_or_default();
-        let mark = mark.started(id, incarnation);
-        let mut progress = Rebuild::new(node);
-        if mark.has_lost {
-            progress.begin();
-        }
+        let completeness = Completeness::new(node, mark.started(id, incarnation));
         Ok(Self {
             node,
             ring: ring.clone(),
             store: Arc::downgrade(&runtime.store),
-            is_complete: AtomicBool::new(mark.is_complete),
+            is_new: AtomicBool::new(completeness.is_new()),
             has_queued: AtomicBool::new(false),
-            losses: AtomicU64::new(0),
-            mark: Arc::new(Board::new(mark)),
-            progress: Board::new(progress),
+            completeness: Arc::new(Board::new(completeness)),
             transfer: Board::default(),
         })
     }
 
     /// Whether the store is new or was rolled back, and nothing says yet that it is complete.
     pub fn is_new(&self) -> bool {
-        !self.is_complete.load(Ordering::Relaxed)
+        self.is_new.load(Ordering::Relaxed)
     }
 
-    /// The mark of the store.
-    pub fn mark(&self) -> Arc<Board<StoreMark>> {
-        Arc::clone(&self.mark)
+    /// The state with the mark of the store, for those who read the mark.
+    pub fn completeness(&self) -> Arc<Board<Completeness>> {
+        Arc::clone(&self.completeness)
     }
 
     /// The age of the store at the next comparison. The mark has to be saved before a peer hears of it.
     pub fn next_age(&self) -> Option<StoreAge> {
-        self.mark.lock().compare()
+        self.completeness.lock().mark.compare()
     }
 
     /// Notes the age of a peer's store. Returns whether it is news.
     pub fn hear_age(&self, peer: NodeId, age: StoreAge) -> bool {
-        self.mark.lock().hear(peer, age)
+        self.completeness.lock().mark.hear(peer, age)
     }
 
     /// The last age that was heard of a peer's store.
     pub fn remembered(&self, peer: NodeId) -> Option<StoreAge> {
-        self.mark.lock().of(peer)
+        self.completeness.lock().mark.of(peer)
     }
 
     /// Takes the age that a peer remembers of this node's store, which is rebuilt if it lacks what it had then.
     pub fn check_age(&self, peer: NodeId, remembered: Option<StoreAge>) {
-        let mut mark = self.mark.lock();
         let trusts = failpoints::is_planted(PlantedBug::TrustTheRestored);
         let Some(remembered) = remembered.filter(|_| !trusts) else {
             return;
         };
-        if mark.check(remembered) {
+        if self.change(|store| store.check(remembered)) {
             let message =
                 "the store is new or an old copy: it gets what it lacks from other owners";
             tracing::warn!(%peer, ?remembered, "{message}");
-            self.progress.lock().begin();
-            self.losses.fetch_add(1, Ordering::Release);
-            self.is_complete.store(false, Ordering::Relaxed);
         }
     }
 
@@ -139,7 +126,7 @@ impl StoreRebuild {
 
     /// Notes that a peer has connected.
     pub fn heard(&self, peer: NodeId, state: StoreState) {
-        self.progress.lock().heard(peer, state);
+        self.completeness.lock().progress.heard(peer, state);
     }
 
     /// Notes the members that are lost for good: a rebuild does not wait for them.
@@ -148,14 +135,13 @@ impl StoreRebuild {
             return;
         }
         let nodes = list.iter().map(|member| member.node);
-        self.progress.lock().removed = nodes.filter(|node| list.is_lost(*node)).collect();
+        self.completeness.lock().progress.removed =
+            nodes.filter(|node| list.is_lost(*node)).collect();
     }
 
     /// Notes the end of an exchange.
     pub fn exchanged(&self, peer: NodeId, exchanged: &Exchanged) {
-        if self.is_new() {
-            self.progress.lock().exchanged(peer, exchanged);
-        }
+        self.completeness.lock().exchanged(peer, exchanged);
     }
 
     /// Whether the store may lack an acknowledged write of a slice.
@@ -166,13 +152,7 @@ impl StoreRebuild {
     }
 
     fn state_of(&self, ring: &Ring, slice: SliceId) -> SliceState {
-        if self.mark.lock().is_behind(ring.layout()) {
-            return SliceState::Missing;
-        }
-        let owners = ring.layout().readers_and_lost(slice.partition, slice.n);
-        let w = ring.least_w(slice, owners);
-        let lost = ring.layout().lost();
-        self.progress.lock().state(slice, owners, w, lost)
+        self.completeness.lock().state_of(ring, slice)
     }
 
     /// The slices of the node in this state.
@@ -223,23 +203,18 @@ impl StoreRebuild {
     /// Marks the store as complete, which counts once the mark is saved. Returns false if it is not due: a handshake on
     /// another thread may begin the rebuild again at any time.
     pub fn complete(&self) -> bool {
-        let losses = self.losses.load(Ordering::Acquire);
-        let (is_due, ring) = (self.is_due(), self.ring.current());
-        let mut mark = self.mark.lock();
-        if !is_due || losses != self.losses.load(Ordering::Acquire) {
-            return false;
-        }
-        if mark.has_lost {
-            mark.lost_vote_after = ring.layout().view().epoch;
-        }
-        (mark.is_complete, mark.has_lost) = (true, false);
-        true
+        self.change(|store| store.complete(&self.ring.current()))
     }
 
     /// Notes that the mark is saved.
     pub fn end(&self) {
-        // Under the lock, or it could undo a loss that a handshake has just found.
-        let mark = self.mark.lock();
-        self.is_complete.store(mark.is_complete, Ordering::Relaxed);
+        self.change(Completeness::end);
+    }
+
+    fn change<T>(&self, change: impl FnOnce(&mut Completeness) -> T) -> T {
+        let mut completeness = self.completeness.lock();
+        let outcome = change(&mut completeness);
+        self.is_new.store(completeness.is_new(), Ordering::Relaxed);
+        outcome
     }
 }
