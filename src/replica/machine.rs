@@ -261,18 +261,13 @@ impl<A: Clone> Replica<A> {
         if let Some(found) = self.pipeline.find(&command.key) {
             return self.run(&command, found, entropy, effects);
         }
-        match self.peek(&command, store) {
-            Ok(Peek::NotInMemory) => self.load(command, effects),
-            Ok(Peek::Absent) => self.run(&command, Found::Nothing, entropy, effects),
-            Ok(Peek::Found(record)) => {
-                let found = self.checked(&command, record);
-                self.run(&command, found, entropy, effects);
-            }
-            Err(_) => {
-                self.policy.counters.corrupt += 1;
-                self.run(&command, Found::Corrupt, entropy, effects);
-            }
-        }
+        let stored = match self.peek(&command, store) {
+            Ok(Peek::NotInMemory) => return self.load(command, effects),
+            Ok(Peek::Absent) => Found::Nothing,
+            Ok(Peek::Found(record)) => Found::checked(record),
+            Err(_) => Found::Corrupt,
+        };
+        self.run_on_stored(&command, stored, entropy, effects);
     }
 
     fn peek(&mut self, command: &Command<A>, store: &dyn ReplicaStore) -> Result<Peek, StoreError> {
@@ -347,33 +342,39 @@ impl<A: Clone> Replica<A> {
         let Some((key, commands)) = self.loads.end(ticket) else {
             return;
         };
+        // Once for all commands: a large record may have a thousand readers.
+        let stored = match value {
+            Ok(Some(record)) => Found::checked(record),
+            Ok(None) => Found::Nothing,
+            // A record that the store can't read counts as corrupt: the state of enough other owners
+            // replaces it.
+            Err(_) => Found::Corrupt,
+        };
         for command in commands {
             // An earlier command of the queue may have written.
-            let found = match (self.pipeline.queued(&key), &value) {
-                (Some(found), _) => found,
-                (None, Ok(Some(record))) => self.checked(&command, record.clone()),
-                (None, Ok(None)) => Found::Nothing,
-                // A record that the store can't read counts as corrupt: the state of enough other owners
-                // replaces it.
-                (None, Err(_)) => {
-                    self.policy.counters.corrupt += 1;
-                    Found::Corrupt
-                }
-            };
-            self.run(&command, found, entropy, effects);
+            match self.pipeline.queued(&key) {
+                Some(queued) => self.run(&command, queued, entropy, effects),
+                None => self.run_on_stored(&command, stored.clone(), entropy, effects),
+            }
         }
     }
 
-    /// Checks a record from the store once, and caches it for other reads. A write replaces it at once.
-    fn checked(&mut self, command: &Command<A>, record: Bytes) -> Found {
-        if Record::check(&record).is_err() {
-            self.policy.counters.corrupt += 1;
-            return Found::Corrupt;
+    /// Runs a command on what the store has. A read leaves the record in the cache; a write replaces it at once.
+    fn run_on_stored(
+        &mut self,
+        command: &Command<A>,
+        found: Found,
+        entropy: &mut dyn Entropy,
+        effects: &mut Vec<Effect<A>>,
+    ) {
+        match &found {
+            Found::Record(record) if command.is_read() => {
+                self.pipeline.remember(&command.key, record)
+            }
+            Found::Corrupt => self.policy.counters.corrupt += 1,
+            Found::Record(_) | Found::Nothing => {}
         }
-        if command.is_read() {
-            self.pipeline.remember(&command.key, &record);
-        }
-        Found::Record(record)
+        self.run(command, found, entropy, effects);
     }
 
     /// Begins the clock of a slice again, since a record of it is lost.

@@ -25,6 +25,7 @@ use crate::store::StoredKey;
 use crate::version::{ContextSecret, Digest, Dot, Ghosts, Losses, Origin, Record, RecordError};
 
 /// Result of looking up a record.
+#[derive(Clone)]
 pub(super) enum Found {
     Nothing,
     Record(Bytes),
@@ -32,6 +33,14 @@ pub(super) enum Found {
 }
 
 impl Found {
+    /// A record from the store, unless its checksum is wrong.
+    pub(super) fn checked(record: Bytes) -> Self {
+        match Record::check(&record) {
+            Ok(_) => Self::Record(record),
+            Err(_) => Self::Corrupt,
+        }
+    }
+
     /// What a write replaces in the tree of the slice.
     pub(super) fn replaced(&self) -> Replaced {
         match self {
