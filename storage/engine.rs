@@ -1,5 +1,6 @@
 //! The database: column families, reads, and the log that the commit thread writes.
 
+use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -96,6 +97,11 @@ impl Engine {
     /// Whether it has lost synced writes. The next sync forgets that.
     pub(crate) fn has_lost(&self) -> bool {
         self.has_lost
+    }
+
+    /// Waits until the synced mark is on the disk.
+    pub(crate) fn sync_mark(&self) -> Result<(), StoreError> {
+        self.mark.sync().map_err(unmarked)
     }
 
     /// Whether nothing was ever written.
@@ -281,10 +287,7 @@ impl Journal for Arc<Engine> {
         let written = self.db.latest_sequence_number();
         let synced = self.db.flush_wal(true);
         synced.map_err(|error| failed(StoreOperation::Sync, error))?;
-        self.mark.set(written).map_err(|error| StoreError {
-            operation: StoreOperation::Sync,
-            cause: error.to_string(),
-        })
+        self.mark.set(written).map_err(unmarked)
     }
 }
 
@@ -347,6 +350,11 @@ fn unknown_families(path: &Path, known: &[Family]) -> Vec<rocksdb::ColumnFamilyD
     unknown
         .map(|name| rocksdb::ColumnFamilyDescriptor::new(name, Options::default()))
         .collect()
+}
+
+fn unmarked(error: io::Error) -> StoreError {
+    let (operation, cause) = (StoreOperation::Sync, error.to_string());
+    StoreError { operation, cause }
 }
 
 fn copied(value: &DBPinnableSlice<'_>) -> Bytes {

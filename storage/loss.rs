@@ -25,19 +25,19 @@ pub(crate) fn note(engine: &Arc<Engine>, partitions: u32) -> Result<(), StoreErr
     batch.put(Family::Meta, key, lost_mark(engine)?.to_bytes());
     // One write: the synced mark shows the loss only until the next one.
     engine.write([&batch].into_iter())?;
-    engine.sync()
+    engine.sync()?;
+    // Else a power cut could bring back the mark that shows the loss.
+    engine.sync_mark()
 }
 
 fn recounted(engine: &Engine, partitions: u32) -> Result<Batch, StoreError> {
-    // A replica takes no leaf behind an unreadable one.
     let stored = engine.entries(Family::Trees, &[], &[u8::MAX; 4])?;
-    let stored = stored.map_while(Result::ok).map(|(key, _)| key);
-    let mut recount = Recount::new(partitions.trailing_zeros() as u8, stored);
+    let mut recount = Recount::new(partitions.trailing_zeros() as u8, stored)?;
     for partition in (0..=u16::MAX).take(partitions as usize) {
         let [high, low] = partition.to_be_bytes();
         let range = ([high, low], [high, low, u8::MAX]);
         let records = engine.entries(Family::Objects, &range.0, &range.1)?;
-        recount.add(PartitionId(partition), records);
+        recount.add(PartitionId(partition), records)?;
     }
     Ok(recount.into_batch())
 }

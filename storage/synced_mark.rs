@@ -28,7 +28,7 @@ pub(crate) struct SyncedMark {
 impl SyncedMark {
     /// Opens or creates the mark of a store, and reads it.
     ///
-    /// A partially written mark counts as none: the file is never synced itself, and a power cut leaves
+    /// A partially written mark counts as none: the file is synced only around a loss, and a power cut leaves
     /// an earlier number or none.
     pub(crate) fn open(path: &Path) -> io::Result<(Self, Option<u64>)> {
         let mut options = File::options();
@@ -47,7 +47,12 @@ impl SyncedMark {
     pub(crate) fn set_beyond_all(path: &Path) -> io::Result<()> {
         let (mark, _) = Self::open(path)?;
         mark.set(u64::MAX)?;
-        mark.file.sync_all()
+        mark.sync()
+    }
+
+    /// Waits until the mark is on the disk.
+    pub(crate) fn sync(&self) -> io::Result<()> {
+        self.file.sync_all()
     }
 
     /// Records that every write up to this one is on the disk.

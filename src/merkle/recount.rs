@@ -6,8 +6,11 @@ use bytes::Bytes;
 
 use super::{Forest, LeafKey, Replaced};
 use crate::key::PartitionId;
-use crate::store::{Batch, Family, SliceId, StoredKey};
+use crate::store::{Batch, Family, SliceId, StoreError, StoredKey};
 use crate::version::Record;
+
+/// A key with its value.
+type Entry = Result<(Bytes, Bytes), StoreError>;
 
 /// A recount in progress, partition by partition.
 #[derive(Debug)]
@@ -19,46 +22,68 @@ pub struct Recount {
 }
 
 impl Recount {
-    /// Begins with the removal of the leaves that have these stored keys.
-    pub fn new(partition_bits: u8, stored: impl Iterator<Item = Bytes>) -> Self {
+    /// Begins with the removal of the stored leaves, as far as no damage hides them: a replica takes none behind that.
+    /// Fails with any other error of the store.
+    pub fn new(
+        partition_bits: u8,
+        leaves: impl Iterator<Item = Entry>,
+    ) -> Result<Self, StoreError> {
         let (mut slices, mut batch) = (BTreeSet::new(), Batch::new());
-        for key in stored {
+        read_until_damage(leaves, |key, _| {
             slices.extend(LeafKey::parse(&key).map(|key| key.slice));
             batch.delete(Family::Trees, key);
-        }
-        Self {
+        })?;
+        Ok(Self {
             partition_bits,
             slices,
             batch,
-        }
+        })
     }
 
-    /// Takes all keys and records of a partition. After an error all its sums are unknown.
-    pub fn add<E>(
+    /// Takes all keys and records of a partition. Damage makes the sums of the slices unknown that were seen in it.
+    /// Fails with any other error of the store.
+    pub fn add(
         &mut self,
         partition: PartitionId,
-        records: impl Iterator<Item = Result<(Bytes, Bytes), E>>,
-    ) {
+        records: impl Iterator<Item = Entry>,
+    ) -> Result<(), StoreError> {
         let mut forest = Forest::new(self.partition_bits);
-        for entry in records {
-            let Ok((key, record)) = entry else {
-                let slices = self.slices.iter();
-                let unread = slices.filter(|slice| slice.partition == partition);
-                unread.for_each(|slice| forest.forget_slice(*slice));
-                break;
-            };
+        let is_whole = read_until_damage(records, |key, record| {
             if let Ok(key) = StoredKey::parse(key) {
                 self.slices.insert(key.slice());
                 count(&mut forest, &key, &record);
             }
+        })?;
+        if !is_whole {
+            let unread = self
+                .slices
+                .iter()
+                .filter(|slice| slice.partition == partition);
+            unread.for_each(|slice| forest.forget_slice(*slice));
         }
         forest.write(&mut self.batch);
+        Ok(())
     }
 
     /// The batch that replaces all leaves.
     pub fn into_batch(self) -> Batch {
         self.batch
     }
+}
+
+/// Returns whether all entries were read.
+fn read_until_damage(
+    entries: impl Iterator<Item = Entry>,
+    mut take: impl FnMut(Bytes, Bytes),
+) -> Result<bool, StoreError> {
+    for entry in entries {
+        match entry {
+            Ok((key, value)) => take(key, value),
+            Err(error) if error.is_damage() => return Ok(false),
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(true)
 }
 
 fn count(forest: &mut Forest, key: &StoredKey, record: &Bytes) {
@@ -73,6 +98,7 @@ mod tests {
     use super::*;
     use crate::key::{BucketId, KeyHash};
     use crate::merkle::node::LEAVES;
+    use crate::store::StoreOperation;
 
     const SLICE: SliceId = SliceId {
         partition: PartitionId(0),
@@ -80,28 +106,43 @@ mod tests {
     };
 
     /// The numbers of known and unknown leaves that a recount writes.
-    fn written(records: Vec<Result<Bytes, ()>>) -> (usize, usize) {
+    fn written(records: Vec<Result<Bytes, StoreError>>) -> Result<(usize, usize), StoreError> {
         let key = StoredKey::new(SLICE, KeyHash(0), BucketId(0), b"key");
         let entry = |record| (key.as_bytes().clone(), record);
-        let mut recount = Recount::new(8, std::iter::empty());
+        let mut recount = Recount::new(8, std::iter::empty())?;
         recount.add(
             SLICE.partition,
             records.into_iter().map(|record| record.map(entry)),
-        );
+        )?;
         let batch = recount.into_batch();
         let sums = batch
             .entries()
             .iter()
             .filter_map(|entry| entry.value.as_ref());
         let unknown = sums.filter(|sum| sum.is_empty()).count();
-        (batch.len() - unknown, unknown)
+        Ok((batch.len() - unknown, unknown))
+    }
+
+    fn failed<T>(operation: StoreOperation) -> Result<T, StoreError> {
+        let cause = "a failure on demand".to_owned();
+        Err(StoreError { operation, cause })
     }
 
     #[test]
-    fn sums_are_unknown_where_records_are_unreadable() {
+    fn sums_are_unknown_where_records_are_damaged() {
         let (whole, corrupt) = (Record::new().encode(), Bytes::from_static(b"no record"));
-        assert_eq!(written(vec![Ok(whole.clone())]), (1, 0));
-        assert_eq!(written(vec![Ok(corrupt)]), (0, 1));
-        assert_eq!(written(vec![Ok(whole), Err(())]), (0, usize::from(LEAVES)));
+        assert_eq!(written(vec![Ok(whole.clone())]), Ok((1, 0)));
+        assert_eq!(written(vec![Ok(corrupt)]), Ok((0, 1)));
+        let damaged = vec![Ok(whole), failed(StoreOperation::Verify)];
+        assert_eq!(written(damaged), Ok((0, usize::from(LEAVES))));
+    }
+
+    /// The next attempt may read everything, and an unknown sum stays unknown.
+    #[test]
+    fn a_failed_read_ends_the_recount() {
+        assert_eq!(
+            written(vec![failed(StoreOperation::Read)]),
+            failed(StoreOperation::Read)
+        );
     }
 }
