@@ -29,7 +29,7 @@ const FIXED_BYTES: u64 = 96 * MIB;
 /// allocator still holds.
 const GROWING_PART: u64 = 5;
 
-/// The part of the caches for blocks. These are of hints and extensions alone (decision 67).
+/// The part of the caches for blocks. Those of records are not kept (decision 67).
 const BLOCKS_PART: u64 = 16;
 
 /// A budget as it is configured.
