@@ -271,7 +271,8 @@ impl<A: Clone> Replica<A> {
     }
 
     fn peek(&mut self, command: &Command<A>, store: &dyn ReplicaStore) -> Result<Peek, StoreError> {
-        let peeks = match command.is_read() {
+        // A delivery ends with a look at the record that it has read.
+        let peeks = match command.is_read() || matches!(command.action, Action::Delivered(_)) {
             true => &mut self.read_peeks,
             false => &mut self.write_peeks,
         };
@@ -359,7 +360,7 @@ impl<A: Clone> Replica<A> {
         }
     }
 
-    /// Runs a command on what the store has. A read leaves the record in the cache; a write replaces it at once.
+    /// Runs a command on what the store has. Only a read offers the record to the cache: a write usually replaces it.
     fn run_on_stored(
         &mut self,
         command: &Command<A>,
