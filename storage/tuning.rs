@@ -202,7 +202,7 @@ pub(crate) fn from_memory() -> ReadOptions {
     options
 }
 
-/// Reads without keeping the block. Replicas cache records, whose neighbours in a block are random (decision 67).
+/// Reads without keeping the block. Replicas cache records, and clients seldom read their neighbours (decision 67).
 pub(crate) fn uncached() -> ReadOptions {
     let mut options = ReadOptions::default();
     options.fill_cache(false);

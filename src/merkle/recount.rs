@@ -22,7 +22,7 @@ pub struct Recount {
 }
 
 impl Recount {
-    /// Begins with the removal of the stored leaves, as far as no damage hides them: a replica takes none behind that.
+    /// Removes the stored leaves up to the first damage: a replica loads none behind it.
     /// Fails with any other error of the store.
     pub fn new(
         partition_bits: u8,
@@ -40,7 +40,7 @@ impl Recount {
         })
     }
 
-    /// Takes all keys and records of a partition. Damage makes the sums of the slices unknown that were seen in it.
+    /// Takes all keys and records of a partition. If they are damaged, the sums of its known slices become unknown.
     /// Fails with any other error of the store.
     pub fn add(
         &mut self,
@@ -137,7 +137,7 @@ mod tests {
         assert_eq!(written(damaged), Ok((0, usize::from(LEAVES))));
     }
 
-    /// The next attempt may read everything, and an unknown sum stays unknown.
+    /// A retry may succeed, whereas an unknown sum would stay unknown.
     #[test]
     fn a_failed_read_ends_the_recount() {
         assert_eq!(

@@ -2,8 +2,8 @@
 //!
 //! The table also has the sender of each message, its path through a node, and whether it writes. A
 //! message names its reply type and its kind. The kind's number is on the wire, so it never changes and
-//! is never reused. Bodies are MessagePack arrays (fields in the order of declaration); from the first release on, a change of
-//! fields is a change of [`PROTOCOL_VERSION`].
+//! is never reused. Bodies are MessagePack arrays (fields in the order of declaration); from the first
+//! release on, a change of fields is a change of [`PROTOCOL_VERSION`].
 //!
 //! [`PROTOCOL_VERSION`]: frame::PROTOCOL_VERSION
 
