@@ -21,7 +21,7 @@ use rocksdb::{
 use crate::directory::Lock;
 use crate::journal::Journal;
 use crate::packs::{self, PACKED, pack_of};
-use crate::synced_mark::SyncedMark;
+use crate::synced_mark::{BEYOND_ALL, SyncedMark};
 use crate::{OpenError, log_check, tuning};
 
 /// The most bytes that RocksDB adds to a change in a batch, the batch's header included.
@@ -71,11 +71,7 @@ impl Engine {
         let db = database(path, resources, extensions, true)?;
         let found = db.latest_sequence_number();
         let lost = synced.filter(|synced| *synced > found);
-        let lost = lost.map(|synced| OpenError::LostSynced {
-            path: path.to_owned(),
-            synced,
-            found,
-        });
+        let lost = lost.map(|synced| loss_of(path, synced, found));
         let has_lost = lost.is_some();
         match lost {
             Some(lost) if !accept_lost_writes => return Err(lost),
@@ -288,6 +284,18 @@ impl Journal for Arc<Engine> {
         let synced = self.db.flush_wal(true);
         synced.map_err(|error| failed(StoreOperation::Sync, error))?;
         self.mark.set(written).map_err(unmarked)
+    }
+}
+
+fn loss_of(path: &Path, synced: u64, found: u64) -> OpenError {
+    let path = path.to_owned();
+    match synced {
+        BEYOND_ALL => OpenError::LogsMissing { path },
+        synced => OpenError::LostSynced {
+            path,
+            synced,
+            found,
+        },
     }
 }
 

@@ -118,7 +118,7 @@ pub enum OpenError {
         found: u64,
     },
     /// The logs are gone, and with them the writes that no table has.
-    #[error("{} has tables but no file *.log: these files hold the last writes", path.display())]
+    #[error("{} has lost its files *.log, which hold the last writes", path.display())]
     LogsMissing {
         /// The store's directory.
         path: PathBuf,

@@ -12,6 +12,9 @@ use std::path::Path;
 /// The file, in the store's directory.
 pub(crate) const FILE: &str = "cartwheel.synced";
 
+/// The mark of a store that was found without its logs.
+pub(crate) const BEYOND_ALL: u64 = u64::MAX;
+
 /// The number, and the checksum of its bytes.
 const LEN: usize = 12;
 
@@ -46,7 +49,7 @@ impl SyncedMark {
     /// Records durably that synced writes are lost, whichever the database finds. The next sync ends that.
     pub(crate) fn set_beyond_all(path: &Path) -> io::Result<()> {
         let (mark, _) = Self::open(path)?;
-        mark.set(u64::MAX)?;
+        mark.set(BEYOND_ALL)?;
         mark.sync()
     }
 
