@@ -30,6 +30,9 @@ use crate::failpoints::{Step, step};
 use crate::runtime::{Board, Completions, Runtime, Sink, Snapshot, StoreRebuild, post};
 use crate::wire::Outbox;
 
+/// The advice for a store whose clocks are damaged: every start would end there.
+const WITHOUT_CLOCKS: &str = "If the other nodes are intact, start with an empty directory";
+
 /// The sender of a command, which gets the reply.
 #[derive(Clone, Debug)]
 pub enum Requester {
@@ -180,7 +183,10 @@ impl ReplicaActor {
         let (from, until) = ClockKey::RANGE;
         let store = &self.parts.runtime.store;
         let stored = store.scan(Family::Meta, from, until, usize::MAX);
-        let stored = stored.map_err(|error| error.to_string())?;
+        let stored = stored.map_err(|error| match error.is_damage() {
+            true => format!("{error}. {WITHOUT_CLOCKS}"),
+            false => error.to_string(),
+        })?;
         let clocks = Clocks::new(self.parts.shard, self.parts.shards).load(&stored);
         clocks.map_err(|error| format!("a stored clock is malformed: {error}"))
     }
