@@ -3,6 +3,8 @@
 use std::env;
 use std::ffi::{OsStr, OsString};
 
+use cartwheel_storage::Library;
+use clap::error::ErrorKind;
 use clap::{Args, Command as Words, CommandFactory, FromArgMatches, Parser};
 
 use crate::commands::Command;
@@ -35,7 +37,19 @@ impl Arguments {
         if env::var_os(ENDPOINTS).is_some_and(|endpoints| endpoints.is_empty()) {
             command = without_variable(command);
         }
-        let mut matches = command.clone().get_matches_from(words);
+        let words: Vec<_> = words.into_iter().collect();
+        let mut matches = match command.clone().try_get_matches_from(&words) {
+            Ok(matches) => matches,
+            // Only here: other commands need not start RocksDB.
+            Err(error) if error.kind() == ErrorKind::DisplayVersion => {
+                let version = format!("{}\n{}", env!("CARGO_PKG_VERSION"), Library::in_use());
+                command
+                    .clone()
+                    .version(&*version.leak())
+                    .get_matches_from(words)
+            }
+            Err(error) => error.exit(),
+        };
         let arguments = Self::from_arg_matches_mut(&mut matches);
         arguments.unwrap_or_else(|error| error.format(&mut command).exit())
     }

@@ -19,6 +19,7 @@ mod engine;
 mod file_system;
 mod health;
 mod journal;
+mod library;
 mod log_check;
 mod loss;
 mod open_error;
@@ -31,5 +32,6 @@ mod tuning;
 
 pub use directory::{holds_store, is_open};
 pub use file_system::file_system_of;
+pub use library::Library;
 pub use open_error::OpenError;
 pub use rocks_store::{OpenOptions, RocksStore};

@@ -13,6 +13,14 @@ use rocksdb::ErrorKind;
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum OpenError {
+    /// The process has loaded another version of RocksDB than it was built for.
+    #[error("this program has loaded {found}, but needs RocksDB {needed}")]
+    WrongLibrary {
+        /// The loaded library.
+        found: String,
+        /// The pinned version.
+        needed: &'static str,
+    },
     /// The store is already open, in this process or another.
     #[error("{} is already open: only one process can use it", path.display())]
     AlreadyOpen {

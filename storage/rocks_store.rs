@@ -18,6 +18,7 @@ use cartwheel::store::{
 use crate::commit::{COMMIT_QUEUE_MAX, Command, Committing, Queued};
 use crate::engine::Engine;
 use crate::health::Health;
+use crate::library::Library;
 use crate::readers::{LOADS_TOGETHER, Load, READ_QUEUE_MAX, READERS, Reader, Request, Wanted};
 use crate::tuning::Resources;
 use crate::{OpenError, creation, directory, loss, reclaim};
@@ -68,6 +69,7 @@ pub struct RocksStore {
 impl RocksStore {
     /// Opens the store of a node, or creates one in an empty directory.
     pub fn open(options: OpenOptions) -> Result<Self, OpenError> {
+        Library::in_use().check()?;
         let wanted = Identity {
             store: options.new_store_id,
             node: options.node,

@@ -50,6 +50,9 @@ impl ServeError {
     /// Advice for the user, if there is any.
     pub fn advice(&self) -> Option<&'static str> {
         let advice = match self {
+            Self::Store(OpenError::WrongLibrary { .. }) => {
+                "Unset LD_LIBRARY_PATH if it names another RocksDB, or run `make install`, whose program contains the right one."
+            }
             Self::Store(OpenError::AlreadyOpen { .. }) => {
                 "Check whether this node is already running. Each node needs its own directory: node.data_dir, or --data."
             }

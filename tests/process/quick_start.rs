@@ -50,6 +50,13 @@ async fn three_nodes_take_keep_and_give_back_a_value_and_stop_when_asked() {
 }
 
 #[tokio::test]
+async fn the_version_names_the_rocksdb_in_use() {
+    let version = run(&["--version"]).await.ok();
+    assert!(version.starts_with("cartwheel "), "{version}");
+    assert!(version.contains("\nRocksDB 11.8.1 ("), "{version}");
+}
+
+#[tokio::test]
 async fn no_node_outlives_a_dev_that_was_killed() {
     let data = directory();
     let mut dev = Dev::start(data.path(), ports::block(3)).await;
