@@ -1,80 +1,87 @@
 # Every target is a cargo line or two, so nobody needs make; it only saves typing.
 # Plain `make` lists them.
 
-# Flags live in .cargo/config.toml. A RUSTFLAGS in the environment, even an empty one, replaces
-# them and compiles everything again, RocksDB included.
+# Flags live in .cargo/config.toml. A RUSTFLAGS in the environment, even an empty one, replaces them.
 ifneq ($(origin RUSTFLAGS),undefined)
-$(error RUSTFLAGS is set, which would replace the flags of .cargo/config.toml and compile RocksDB again: run `unset RUSTFLAGS` first)
+$(error RUSTFLAGS is set, which would replace the flags of .cargo/config.toml: run `unset RUSTFLAGS` first)
 endif
 ifneq ($(origin CARGO_ENCODED_RUSTFLAGS),undefined)
-$(error CARGO_ENCODED_RUSTFLAGS is set, which would replace the flags of .cargo/config.toml and compile RocksDB again: run `unset CARGO_ENCODED_RUSTFLAGS` first)
+$(error CARGO_ENCODED_RUSTFLAGS is set, which would replace the flags of .cargo/config.toml: run `unset CARGO_ENCODED_RUSTFLAGS` first)
 endif
 
-# ccache by PATH and not by CC and CXX: their change would run RocksDB's build script again.
-# Without the directory in the hash, a fresh clone finds what another one compiled; the language is
-# in the hash too, so one for all, or CI would compile again what a terminal did.
-export PATH := /usr/lib/ccache:$(PATH)
-export CCACHE_NOHASHDIR := 1
-export LANG := C.UTF-8
-unexport LC_ALL LC_CTYPE LC_MESSAGES
+TARGET := $(or $(CARGO_TARGET_DIR),target)
+
+# The demo and the tests select the same packages: cargo then gives the dependencies the same features, and compiles
+# them once. The benches have no tests.
+TESTED := --workspace --exclude cartwheel-benches
+
+# Optimised programs contain RocksDB, so they run on machines without it, and at the same speed on all.
+STATIC := library=$$(scripts/rocksdb compile) && env $${library:+ROCKSDB_LIB_DIR="$$library" ROCKSDB_STATIC=1}
 
 # The packages that never see RocksDB.
 FAST := -p cartwheel -p cartwheel-actors -p cartwheel-client -p cartwheel-memory-store -p cartwheel-simulation -p cartwheel-tests -p cartwheel-change-feed -p cartwheel-counter -p cartwheel-expiry -p cartwheel-tally
 
 # What CI runs, in this order: the README's two commands first, on a machine where nothing else has
-# run. All use the dev profile, and those after the demo select the whole workspace: a single package
-# gets other features of its dependencies, and is compiled again. The planted bugs use one core, so the
-# campaign runs beside them.
+# run. The planted bugs use one core, so the campaign runs beside them.
 CHECKS := demo test fmt-check lint doc planted+sim-short
 
-.PHONY: help demo setup test test-fast planted flips drill sim sim-short golden bench compare figure8 check fmt fmt-check lint doc
+.PHONY: help demo setup tools install release measure test test-fast planted flips drill sim sim-short golden bench compare figure8 check fmt fmt-check lint doc
 .DEFAULT_GOAL := help
 
 help: ## list the targets
 	@sed -n 's/^\([a-z0-9-]*\):[^#]*## /\1\t/p' Makefile | while IFS="$$(printf '\t')" read -r name text; do printf '  make %-10s %s\n' "$$name" "$$text"; done
 
-setup: ## install what building RocksDB needs; instant when it is there
+tools:
 	@scripts/setup
 
+setup: tools ## provide RocksDB, prebuilt or compiled once for all clones; instant when it is there
+	@scripts/rocksdb
+
+install: release ## put an optimised `cartwheel` on the PATH, beside cargo; or in PREFIX=/usr/local
+	@scripts/install $(TARGET)/release/cartwheel "$(or $(PREFIX:~/%=$(HOME)/%),$(CARGO_HOME),$(HOME)/.cargo)/bin"
+
+release: tools ## the program with full link-time optimisation, in target/release
+	$(STATIC) cargo build --locked --release -p cartwheel-cli
+
+measure: tools ## optimised programs that link sooner, for measurements, in target/measure
+	$(STATIC) cargo build --profile measure -p cartwheel-cli -p cartwheel-drills
+
 demo: setup ## three nodes, real data, one of them killed on the way
-	cargo build -p cartwheel-cli
+	cargo build $(TESTED) --bin cartwheel
 	@scripts/demo
 
 test: setup ## every test
-	cargo test --workspace
+	cargo test $(TESTED)
 
 test-fast: ## the tests that need no RocksDB
 	cargo test $(FAST)
 
 planted: setup ## each planted bug must turn a check red
-	cargo test --workspace --test store planted
-	cargo test --workspace --test simulation_planted
+	cargo test $(TESTED) --test store planted
+	cargo test $(TESTED) --test simulation_planted
 
 flips: setup ## bits that one disk of a cluster flips, none of which may reach anybody: RUNS=200 FROM=0
-	CARTWHEEL_FLIPS=$(or $(RUNS),200) CARTWHEEL_FLIPS_FROM=$(or $(FROM),0) cargo test -p cartwheel-cli --test process flipped_bytes -- --nocapture
+	CARTWHEEL_FLIPS=$(or $(RUNS),200) CARTWHEEL_FLIPS_FROM=$(or $(FROM),0) cargo test $(TESTED) --test process flipped_bytes -- --nocapture
 
-drill: setup ## real processes in network namespaces, under load and faults: DRILL="matrix --runs 10", or DRILL=--help
-	cargo build --release -p cartwheel-cli -p cartwheel-drills
-	@release=$(or $(CARGO_TARGET_DIR),target)/release; $$release/drill --program $$release/cartwheel $(DRILL)
+drill: measure ## real processes in network namespaces, under load and faults: DRILL="matrix --runs 10", or DRILL=--help
+	@$(TARGET)/measure/drill --program $(TARGET)/measure/cartwheel $(DRILL)
 
 sim: ## simulated clusters: RUNS=1000 seeds of each kind, FROM=101, or SEED=7 with all that happens in it; KIND=bad-disks
-	cargo run --quiet --release -p cartwheel-simulation --bin campaign -- $(if $(SEED),--seed $(SEED),--runs $(or $(RUNS),100) --from $(or $(FROM),1)) $(if $(KIND),--kind $(KIND))
+	cargo run --quiet --profile measure -p cartwheel-simulation --bin campaign -- $(if $(SEED),--seed $(SEED),--runs $(or $(RUNS),100) --from $(or $(FROM),1)) $(if $(KIND),--kind $(KIND))
 
 sim-short: setup ## the first seeds of each kind, with the build of the tests
-	cargo build --workspace --bins --tests
-	$(or $(CARGO_TARGET_DIR),target)/debug/campaign --runs 25
+	cargo build $(TESTED) --bin campaign
+	$(TARGET)/debug/campaign --runs 25
 
-golden: ## write the golden bytes anew; the difference is a change of format
-	CARTWHEEL_GOLDEN=rewrite cargo test -p cartwheel-tests --test golden
+golden: setup ## write the golden bytes anew; the difference is a change of format
+	CARTWHEEL_GOLDEN=rewrite cargo test $(TESTED) --test golden
 
-bench: setup ## what the core costs, then a cluster of three and of five nodes; in the release profile
+bench: release ## what the core costs, then a cluster of three and of five nodes; in the release profile
 	cargo bench -p cartwheel-benches
-	cargo build --release -p cartwheel-cli
 	@scripts/bench
 
-compare: setup ## Cartwheel beside Redis and etcd, where these are installed: ROUNDS=3 SECONDS=5
-	cargo build --release -p cartwheel-cli
-	CARTWHEEL=$(abspath $(or $(CARGO_TARGET_DIR),target))/release/cartwheel cargo bench -p cartwheel-benches --features $(if $(shell sh -c 'command -v protoc'),etcd,peers) --bench peers
+compare: release ## Cartwheel beside Redis and etcd, where these are installed: ROUNDS=3 SECONDS=5
+	CARTWHEEL=$(abspath $(TARGET))/release/cartwheel cargo bench -p cartwheel-benches --features $(if $(shell sh -c 'command -v protoc'),etcd,peers) --bench peers
 
 figure8: ## how evenly nodes are loaded, beside figures 8 and 6 of the Dynamo paper
 	cargo bench -p cartwheel-benches --bench placement
@@ -90,6 +97,7 @@ fmt-check: ## is the code formatted?
 
 lint: setup ## clippy with warnings denied; licences and sources where cargo-deny is installed
 	cargo clippy --workspace --all-targets -- -D warnings
+	@scripts/same-features $(TESTED)
 	@if cargo deny --version >/dev/null 2>&1; then echo cargo deny --workspace check bans licenses sources && cargo deny --workspace check bans licenses sources; \
 	else echo "lint: SKIPPED licences, bans and sources: cargo-deny is not installed (cargo install cargo-deny --locked)"; fi
 

@@ -20,7 +20,7 @@ use crate::outcome::{Outcome, ensure, until};
 #[derive(Args, Clone)]
 pub struct Place {
     /// The server
-    #[arg(long, default_value = "target/release/cartwheel")]
+    #[arg(long, default_value = "target/measure/cartwheel")]
     program: PathBuf,
     /// A new directory on a real disk. It is removed unless the drill fails
     #[arg(long, default_value = "data/drill")]

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Mutex;
-use std::{env, fs, process};
+use std::{env, fs};
 
 use cartwheel_simulation::campaign::{BAD_DISKS, FIVE_BAD_DISKS, FIVE_NODES, run_all};
 use cartwheel_simulation::history::{Outcome, json_lines};
@@ -39,13 +39,11 @@ fn runs_on_two_threads_at_once_are_as_they_are_alone() {
 
 #[test]
 fn the_same_seed_gives_the_same_trace_and_history_in_two_processes() {
+    let folder = tempfile::tempdir().unwrap();
     let traces = ["one", "other"].map(|name| {
-        let file = format!("cartwheel-trace-{}-{name}", process::id());
-        let file = env::temp_dir().join(file);
+        let file = folder.path().join(name);
         trace_of_a_process(&file);
-        let trace = fs::read_to_string(&file).unwrap();
-        fs::remove_file(&file).unwrap();
-        trace
+        fs::read_to_string(&file).unwrap()
     });
     assert!(traces[0].lines().count() > 1_000);
     let mut lines = traces[0].lines().zip(traces[1].lines()).enumerate();
