@@ -25,7 +25,7 @@ FAST := -p cartwheel -p cartwheel-actors -p cartwheel-client -p cartwheel-memory
 # run. The planted bugs use one core, so the campaign runs beside them.
 CHECKS := demo test fmt-check lint doc planted+sim-short
 
-.PHONY: help demo setup tools install release measure test test-fast planted flips drill sim sim-short golden bench compare figure8 check fmt fmt-check lint doc
+.PHONY: help demo setup tools install release measure test test-fast planted flips drill sim sim-cases sim-short golden bench compare figure8 check fmt fmt-check lint doc
 .DEFAULT_GOAL := help
 
 help: ## list the targets
@@ -68,6 +68,9 @@ drill: measure ## real processes in network namespaces, under load and faults: D
 
 sim: ## simulated clusters: RUNS=1000 seeds of each kind, FROM=101, or SEED=7 with all that happens in it; KIND=bad-disks
 	cargo run --quiet --profile measure -p cartwheel-simulation --bin campaign -- $(if $(SEED),--seed $(SEED),--runs $(or $(RUNS),100) --from $(or $(FROM),1)) $(if $(KIND),--kind $(KIND))
+
+sim-cases: setup ## the directed scenarios under more seeds: RUNS=5; ONLY=hints takes the tests with that word
+	CARTWHEEL_SEEDS=$(or $(RUNS),5) cargo test $(TESTED) --test simulation --test simulated $(ONLY)
 
 sim-short: setup ## the first seeds of each kind, with the build of the tests
 	cargo build $(TESTED) --bin campaign

@@ -7,6 +7,8 @@ use cartwheel_client::Error;
 use cartwheel_simulation::history::BucketKey;
 use cartwheel_simulation::{Cluster, Fault, Simulation, links, millis, secs};
 
+use crate::seeds::seeds;
+
 fn wide(name: &str) -> Bucket {
     Bucket {
         name: name.to_owned(),
@@ -52,7 +54,7 @@ fn carts(r: u8) -> Bucket {
 
 #[test]
 fn a_bucket_is_created_while_a_node_is_down_which_serves_it_once_it_is_back() {
-    for seed in 1..=3 {
+    for seed in seeds() {
         Simulation::from_seed(seed)
             .named("a bucket that a node has slept through")
             .client("alice", |cluster| async move {

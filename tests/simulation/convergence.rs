@@ -1,11 +1,10 @@
 //! The owners of every key have the same record in the end, by each mechanism alone.
 
 use cartwheel_simulation::campaign::{
-    ANTI_ENTROPY_ALONE, HINTS_ALONE, Kind, READ_REPAIR_ALONE, campaign,
+    ANTI_ENTROPY_ALONE, HINTS_ALONE, Kind, READ_REPAIR_ALONE, SEEDS_FOR_SOMETIMES, campaign,
 };
 
-/// A few dozen; `make sim` has more.
-const SEEDS: u64 = 24;
+use crate::seeds::seeds;
 
 #[test]
 fn hints_alone_bring_owners_all_that_they_have_missed() {
@@ -24,7 +23,7 @@ fn anti_entropy_alone_brings_owners_all_that_they_have_missed_without_any_read()
 
 #[test]
 fn comparisons_of_full_trees_bring_each_change_and_take_nothing_else() {
-    for seed in 1..=4 {
+    for seed in seeds() {
         crate::cases::full_trees::simulation(seed)
             .run()
             .assert_clean();
@@ -32,7 +31,7 @@ fn comparisons_of_full_trees_bring_each_change_and_take_nothing_else() {
 }
 
 fn hold(kind: Kind) {
-    for (kind, totals) in campaign(&[kind], 1..SEEDS + 1, 1, || {}) {
+    for (kind, totals) in campaign(&[kind], 1..SEEDS_FOR_SOMETIMES + 1, 1, || {}) {
         let red: Vec<_> = totals.red.values().cloned().collect();
         assert!(red.is_empty(), "{}", red.join("\n"));
         assert_eq!(totals.never_happened(kind), [""; 0], "{}", kind.name);

@@ -8,6 +8,8 @@ use cartwheel_simulation::{
     work,
 };
 
+use crate::seeds::seeds;
+
 /// The least and the greatest number of owners that a key of the default bucket has.
 fn copies(ring: &RingDescription) -> (usize, usize) {
     let owners = ring.owners.iter().map(|owners| owners.len().min(3));
@@ -41,7 +43,7 @@ async fn grow_and_shrink(cluster: Cluster) -> ClientResult {
 
 #[test]
 fn one_node_becomes_three_then_five_then_three() {
-    for seed in 1..=3 {
+    for seed in seeds() {
         let report = Simulation::from_seed(seed)
             .named("a node that becomes a cluster")
             .nodes(1)
@@ -81,7 +83,7 @@ fn a_cluster_of_one_refuses_a_write_that_names_two_copies() {
 /// configuration names nobody else, and must not pass for an owner that has everything once the others have found it.
 #[test]
 fn a_founder_that_lost_its_disk_gets_what_it_lacks_from_those_that_joined() {
-    for seed in 1..=3 {
+    for seed in seeds() {
         let away = links(&[2], &[1, 3]);
         Simulation::from_seed(seed)
             .named("a founder with a new disk")
@@ -120,7 +122,7 @@ fn a_founder_that_lost_its_disk_gets_what_it_lacks_from_those_that_joined() {
 
 #[test]
 fn a_copy_goes_on_after_a_crash_of_either_end() {
-    for seed in 1..=2 {
+    for seed in seeds() {
         crate::cases::interrupted_copies::simulation(seed)
             .run()
             .assert_clean();

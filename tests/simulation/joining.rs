@@ -12,6 +12,8 @@ use cartwheel_simulation::{
     work,
 };
 
+use crate::seeds::seeds;
+
 /// The node that waits to be joined.
 const NEW: NodeId = NodeId(4);
 
@@ -71,7 +73,7 @@ async fn expect_known(cluster: &Cluster) -> ClientResult {
 
 #[test]
 fn a_new_node_is_known_and_reached_with_its_profile() {
-    for seed in 1..=3 {
+    for seed in seeds() {
         let report = simulation(seed)
             .named("a new node")
             .client("operator", |cluster| async move {
@@ -184,7 +186,7 @@ fn share(ring: &RingDescription, node: NodeId) -> usize {
 
 #[test]
 fn a_new_node_gets_its_share_and_an_old_one_leaves() {
-    for seed in 1..=3 {
+    for seed in seeds() {
         let report = Simulation::from_seed(seed)
             .named("a new node that takes the place of an old one")
             .joining(1)

@@ -8,6 +8,7 @@ use cartwheel_simulation::{
 };
 
 use crate::cases;
+use crate::seeds::seeds;
 
 fn changing(seed: u64) -> Simulation {
     Simulation::from_seed(seed)
@@ -30,14 +31,14 @@ fn changing(seed: u64) -> Simulation {
 
 #[test]
 fn nodes_leave_and_join_and_nothing_is_lost() {
-    for seed in 1..=3 {
+    for seed in seeds() {
         changing(seed).run().assert_clean();
     }
 }
 
 #[test]
 fn a_coordinator_that_slept_through_a_change_loses_no_write() {
-    for seed in 1..=3 {
+    for seed in seeds() {
         cases::layouts::that_a_coordinator_misses(seed)
             .run()
             .assert_clean();
@@ -46,7 +47,7 @@ fn a_coordinator_that_slept_through_a_change_loses_no_write() {
 
 #[test]
 fn writes_that_a_leaving_owner_has_missed_reach_the_new_ones() {
-    for seed in 1..=3 {
+    for seed in seeds() {
         cases::layouts::whose_old_owner_has_missed_writes(seed)
             .run()
             .assert_clean();
@@ -55,7 +56,7 @@ fn writes_that_a_leaving_owner_has_missed_reach_the_new_ones() {
 
 #[test]
 fn a_fallback_that_becomes_an_owner_claims_nothing_that_it_gave_away() {
-    for seed in 1..=2 {
+    for seed in seeds() {
         cases::layouts::whose_new_owner_was_a_fallback(seed)
             .run()
             .assert_clean();

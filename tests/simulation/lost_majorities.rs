@@ -1,10 +1,11 @@
 //! The cluster goes on without members that are lost for good, though they are a majority.
 
 use crate::cases::lost_majorities;
+use crate::seeds::seeds;
 
 #[test]
 fn a_minority_goes_on_and_the_lost_ones_end_when_they_come_back() {
-    for seed in 1..=3 {
+    for seed in seeds() {
         let report = lost_majorities::that_come_back(seed).run();
         report.assert_clean();
         let ended = report.history.happened.get("a lost node that has ended");
@@ -14,7 +15,7 @@ fn a_minority_goes_on_and_the_lost_ones_end_when_they_come_back() {
 
 #[test]
 fn halves_that_have_gone_on_without_each_other_stay_apart() {
-    for seed in 1..=3 {
+    for seed in seeds() {
         let report = lost_majorities::that_are_cut_off_and_go_on_as_well(seed).run();
         report.assert_clean();
     }
@@ -34,7 +35,7 @@ fn lost_members_that_are_back_before_the_others_go_on_stay() {
 
 #[test]
 fn keys_of_which_one_owner_is_left_are_served_before_their_data_has_moved() {
-    for seed in 1..=3 {
+    for seed in seeds() {
         let report = lost_majorities::that_leave_one_owner(seed).run();
         report.assert_clean();
     }
@@ -42,7 +43,7 @@ fn keys_of_which_one_owner_is_left_are_served_before_their_data_has_moved() {
 
 #[test]
 fn what_fallbacks_took_for_lost_owners_is_found_before_the_data_has_moved() {
-    for seed in 1..=3 {
+    for seed in seeds() {
         let report = lost_majorities::whose_fallbacks_have_newer_writes(seed).run();
         report.assert_clean();
     }

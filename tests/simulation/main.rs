@@ -26,4 +26,5 @@ mod peer_states;
 mod request_ids;
 mod same_seed;
 mod scenarios;
+mod seeds;
 mod zones;

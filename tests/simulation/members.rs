@@ -8,6 +8,7 @@ use cartwheel::node::NodeId;
 use cartwheel_simulation::{Cluster, Fault, MachineFault, Simulation, links, millis, secs};
 
 use crate::cases;
+use crate::seeds::seeds;
 
 /// The time in which nodes that reach each other have the same list: reconnecting, and a few rounds.
 const SOON: Duration = secs(10);
@@ -42,7 +43,7 @@ fn published(cluster: &Cluster, node: u64, member: u64) -> Option<Life> {
 
 #[test]
 fn a_removed_member_stays_removed_though_an_outdated_node_comes_back() {
-    for seed in 1..=3 {
+    for seed in seeds() {
         let report = cases::members::of_a_removed_member(seed).run();
         report.assert_clean();
     }

@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 
 use crate::cases;
+use crate::seeds::seeds;
 
 #[test]
 fn two_nodes_with_copies_of_one_data_directory_are_one_too_many_and_the_second_ends() {
-    for seed in 1..=3 {
+    for seed in seeds() {
         let report = cases::twins::simulation(seed).run();
         report.assert_clean();
         let happened = &report.history.happened;
@@ -22,7 +23,7 @@ fn an_owner_that_answers_behind_the_others_is_repaired_though_nobody_waits() {
 
 #[test]
 fn an_owner_that_was_away_gets_what_it_has_missed_though_nobody_reads_it() {
-    for seed in 1..=3 {
+    for seed in seeds() {
         cases::hints::of_a_cut_off_owner(seed).run().assert_clean();
         cases::hints::of_killed_coordinators(seed)
             .run()
@@ -35,7 +36,7 @@ fn an_owner_that_was_away_gets_what_it_has_missed_though_nobody_reads_it() {
 
 #[test]
 fn a_delete_is_remembered_until_every_owner_has_seen_it() {
-    for seed in 1..=3 {
+    for seed in seeds() {
         cases::deletes::that_an_owner_misses(seed)
             .run()
             .assert_clean();
@@ -44,7 +45,7 @@ fn a_delete_is_remembered_until_every_owner_has_seen_it() {
 
 #[test]
 fn a_peer_that_has_not_all_that_it_knows_of_makes_nobody_forget_it() {
-    for seed in 1..=3 {
+    for seed in seeds() {
         cases::clocks::of_a_writer_whose_disk_is_stuck(seed)
             .run()
             .assert_clean();
@@ -62,7 +63,7 @@ fn a_peer_that_has_not_all_that_it_knows_of_makes_nobody_forget_it() {
 
 #[test]
 fn an_origin_is_closed_once_nobody_has_a_write_of_it_that_others_lack() {
-    for seed in 1..=3 {
+    for seed in seeds() {
         cases::clocks::of_an_origin_with_a_write_on_a_fallback(seed)
             .run()
             .assert_clean();
@@ -75,7 +76,7 @@ fn an_origin_is_closed_once_nobody_has_a_write_of_it_that_others_lack() {
 #[test]
 fn a_node_that_has_lost_its_disk_or_found_an_old_copy_does_not_reply_before_it_has_merged_enough_owners()
  {
-    for seed in 1..=3 {
+    for seed in seeds() {
         cases::lost_stores::that_are_empty(seed)
             .run()
             .assert_clean();
@@ -90,7 +91,7 @@ fn a_node_that_has_lost_its_disk_or_found_an_old_copy_does_not_reply_before_it_h
 
 #[test]
 fn fallbacks_take_writes_for_owners_that_are_down_and_hand_them_over() {
-    for seed in 1..=3 {
+    for seed in seeds() {
         cases::fallbacks::of_all_owners(seed).run().assert_clean();
         cases::fallbacks::that_write_again(seed)
             .run()
@@ -116,21 +117,21 @@ fn of_more_than_a_node_can_have_under_way_some_is_refused_and_the_rest_is_served
 
 #[test]
 fn a_node_that_has_forgotten_dots_on_their_way_does_not_claim_them() {
-    for seed in 1..=3 {
+    for seed in seeds() {
         cases::forgotten::simulation(seed).run().assert_clean();
     }
 }
 
 #[test]
 fn an_answer_to_an_earlier_life_of_a_coordinator_counts_for_nothing() {
-    for seed in 1..=3 {
+    for seed in seeds() {
         cases::late_answers::simulation(seed).run().assert_clean();
     }
 }
 
 #[test]
 fn what_a_later_writer_has_replaced_stays_replaced_though_its_clock_is_slow() {
-    for seed in 1..=3 {
+    for seed in seeds() {
         cases::last_writers::simulation(seed).run().assert_clean();
         cases::last_writers::through_a_slow_clock(seed)
             .run()
@@ -179,14 +180,14 @@ fn a_listing_shows_what_an_owner_has_missed_and_leaves_nothing_out_between_pages
 
 #[test]
 fn what_a_corrupt_record_held_is_back_before_it_takes_anything_else() {
-    for seed in 1..=3 {
+    for seed in seeds() {
         cases::corruption::simulation(seed).run().assert_clean();
     }
 }
 
 #[test]
 fn what_stuck_disks_have_only_queued_is_not_acknowledged_in_a_buffered_bucket_either() {
-    for seed in 1..=3 {
+    for seed in seeds() {
         let report = cases::power_cuts::of_queued(seed).run();
         report.assert_clean();
         let happened = &report.history.happened;
@@ -230,7 +231,7 @@ fn a_put_that_is_sent_again_needs_its_quorum_like_the_first_time() {
 
 #[test]
 fn a_retried_value_stays_deleted_when_the_node_with_the_first_attempt_is_back() {
-    for seed in 1..=4 {
+    for seed in seeds() {
         let report = cases::retries::of_a_deleted_value(seed).run();
         report.assert_clean();
         assert!(report.history.last.values().all(BTreeSet::is_empty));
@@ -239,7 +240,7 @@ fn a_retried_value_stays_deleted_when_the_node_with_the_first_attempt_is_back() 
 
 #[test]
 fn a_retried_value_stays_replaced_when_the_node_with_the_first_attempt_is_back() {
-    for seed in 1..=4 {
+    for seed in seeds() {
         let report = cases::retries::of_a_replaced_value(seed).run();
         report.assert_clean();
         assert!(report.history.last.values().all(|last| last.len() == 1));
@@ -255,7 +256,7 @@ fn a_forwarded_write_that_arrives_after_its_deadline_brings_no_value_back() {
 
 #[test]
 fn both_attempts_of_a_retried_put_are_one_value_when_they_meet() {
-    for seed in 1..=4 {
+    for seed in seeds() {
         let report = cases::retries::of_a_kept_value(seed).run();
         report.assert_clean();
         assert!(report.history.last.values().all(|last| last.len() == 1));
@@ -283,7 +284,7 @@ fn a_delete_with_an_old_context_leaves_what_is_newer_where_the_last_writer_wins(
 
 #[test]
 fn a_corrupt_record_holds_up_no_rebuild() {
-    for seed in 1..=3 {
+    for seed in seeds() {
         cases::lost_stores::that_are_older_and_corrupt(seed)
             .run()
             .assert_clean();
@@ -292,7 +293,7 @@ fn a_corrupt_record_holds_up_no_rebuild() {
 
 #[test]
 fn the_context_of_an_attempt_that_all_owners_have_lost_covers_its_retry() {
-    for seed in 1..=3 {
+    for seed in seeds() {
         cases::power_cuts::of_an_attempt_that_was_read(seed)
             .run()
             .assert_clean();
@@ -301,7 +302,7 @@ fn the_context_of_an_attempt_that_all_owners_have_lost_covers_its_retry() {
 
 #[test]
 fn a_rebuild_gets_the_open_writes_that_the_lost_store_has_acknowledged() {
-    for seed in 1..=3 {
+    for seed in seeds() {
         cases::lost_stores::that_count_for_the_first_write(seed)
             .run()
             .assert_clean();

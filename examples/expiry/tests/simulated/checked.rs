@@ -35,7 +35,7 @@ fn simulation(seed: u64) -> Simulation {
 
 #[test]
 fn expired_objects_stay_deleted_and_are_never_deleted_early() {
-    for seed in 0..5 {
+    for seed in crate::seeds() {
         for mix in [Mix::everyday(), Mix::bad_disks()] {
             let told = simulation(seed).extensions_write_after(SOON);
             told.faults(mix).run().assert_clean();

@@ -165,7 +165,7 @@ async fn no_object_is_deleted_early(cluster: Cluster) {
 
 #[test]
 fn under_partitions_and_crashes_all_objects_expire_and_none_early() {
-    for seed in 0..10 {
+    for seed in seeds() {
         let mix = Mix::everyday().weight(FaultKind::Cut, 30).until(secs(40));
         let report = simulation(seed).client("writer", |cluster| async move {
             no_object_is_deleted_early(cluster).await;
@@ -173,4 +173,9 @@ fn under_partitions_and_crashes_all_objects_expire_and_none_early() {
         });
         report.faults(mix).run().assert_clean();
     }
+}
+
+/// Two seeds, unless `make sim-cases` asks for more.
+fn seeds() -> std::ops::Range<u64> {
+    0..std::env::var("CARTWHEEL_SEEDS").map_or(2, |seeds| seeds.parse().expect("a number of seeds"))
 }

@@ -6,6 +6,7 @@ use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, links, mill
 use super::{set, values};
 use crate::cases::clocks;
 use crate::cases::keys::of_the_first_three;
+use crate::seeds::seeds;
 
 /// What node 1 writes waits on its way to node 3, which hears of its deletion by node 2.
 async fn put_through_one_and_delete_through_another(cluster: &Cluster) -> ClientResult {
@@ -122,7 +123,7 @@ fn an_origin_is_not_closed_while_a_fallback_that_is_away_holds_what_it_minted() 
 
 #[test]
 fn a_write_that_arrives_after_its_origin_was_closed_is_not_acknowledged() {
-    for seed in 1..=4 {
+    for seed in seeds() {
         clocks::of_an_origin_with_a_write_in_flight(seed)
             .run()
             .assert_clean();

@@ -6,12 +6,13 @@ use cartwheel_simulation::{Fault, Simulation, links, millis, secs};
 
 use super::{set, values};
 use crate::cases::unsynced_answers;
+use crate::seeds::seeds;
 
 /// A failed put has reached one owner alone. Once a read has shown it, every later read shows it,
 /// whichever owners answer.
 #[test]
 fn what_one_read_has_shown_of_a_failed_put_no_later_read_misses() {
-    for seed in 1..=5 {
+    for seed in seeds() {
         let report = Simulation::from_seed(seed)
             .client("alice", |cluster| async move {
                 let second = cluster.client_of([2], 0).await.bucket();
@@ -36,7 +37,7 @@ fn what_one_read_has_shown_of_a_failed_put_no_later_read_misses() {
 /// power goes, and the value with it.
 #[test]
 fn a_read_shows_nothing_that_a_power_cut_takes_back() {
-    for seed in 1..=5 {
+    for seed in seeds() {
         let report = unsynced_answers::simulation(seed).run();
         report.assert_clean();
         let last = report.history.last.values();
@@ -49,7 +50,7 @@ fn a_read_shows_nothing_that_a_power_cut_takes_back() {
 /// seen less than who asks.
 #[test]
 fn a_read_with_a_context_asks_on_until_it_has_what_the_context_has_seen() {
-    for seed in 1..=3 {
+    for seed in seeds() {
         let report = Simulation::from_seed(seed)
             .client("alice", |cluster| async move {
                 let others = cluster.client_of([1, 2], 4).await.bucket();
@@ -70,7 +71,7 @@ fn a_read_with_a_context_asks_on_until_it_has_what_the_context_has_seen() {
 /// An owner whose record is damaged does not say that there is none, and has it again soon.
 #[test]
 fn a_damaged_record_is_no_answer_and_is_repaired() {
-    for seed in 1..=5 {
+    for seed in seeds() {
         let damaged = Fault::Corrupt {
             node: 1,
             key: "cart".into(),

@@ -2,10 +2,12 @@
 
 use cartwheel_simulation::{Fault, Simulation, millis, secs};
 
+use crate::seeds::seeds;
+
 /// The others have what it sent them, and it has not: it must not call other things by these names.
 #[test]
 fn a_restarted_coordinator_that_lost_its_unsynced_tail_gives_no_dot_twice() {
-    for seed in 1..=5 {
+    for seed in seeds() {
         let report = Simulation::from_seed(seed)
             .client("alice", |cluster| async move {
                 let bucket = cluster.client_of([1], 0).await.bucket();
@@ -33,7 +35,7 @@ fn a_restarted_coordinator_that_lost_its_unsynced_tail_gives_no_dot_twice() {
 /// as well: the lives of both have one past.
 #[test]
 fn a_copy_of_a_directory_mints_no_dot_that_the_directory_has_minted() {
-    for seed in 1..=3 {
+    for seed in seeds() {
         let report = Simulation::from_seed(seed)
             .client("alice", |cluster| async move {
                 let bucket = cluster.client_of([1], 0).await.bucket();

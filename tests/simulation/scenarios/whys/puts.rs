@@ -6,6 +6,7 @@ use cartwheel_simulation::{Fault, Simulation, millis, secs};
 use futures::future::{join, join_all};
 
 use super::{set, values};
+use crate::seeds::seeds;
 
 #[test]
 fn two_blind_puts_at_once_are_both_kept() {
@@ -47,7 +48,7 @@ fn a_hundred_blind_puts_are_as_many_siblings_and_one_more_is_refused_with_all_of
 /// The answers to the first attempts are lost, and each next one may go to another owner.
 #[test]
 fn a_retry_is_no_sibling_of_its_first_attempt() {
-    for seed in 1..=3 {
+    for seed in seeds() {
         let unheard = || (1..=3).map(|node| (format!("node-{node}"), "alice".to_owned()));
         let report = Simulation::from_seed(seed)
             .client("alice", |cluster| async move {
@@ -75,7 +76,7 @@ fn a_retry_is_no_sibling_of_its_first_attempt() {
 /// What a store could not sync it has not acknowledged, and nothing queued behind it.
 #[test]
 fn a_put_whose_sync_fails_on_every_owner_is_lost_by_nobody_who_was_told_of_it() {
-    for seed in 1..=5 {
+    for seed in seeds() {
         let mut simulation = Simulation::from_seed(seed).client("alice", |cluster| async move {
             let bucket = cluster.client_of([1, 2, 3], 0).await.bucket();
             while cluster.now() < secs(5) {

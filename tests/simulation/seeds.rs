@@ -1,0 +1,9 @@
+//! How many seeds a directed scenario runs.
+
+use std::ops::RangeInclusive;
+
+/// The first seed, since a scenario fixes its faults and their order. `make sim-cases` asks for more.
+pub fn seeds() -> RangeInclusive<u64> {
+    let asked = std::env::var("CARTWHEEL_SEEDS");
+    1..=asked.map_or(1, |seeds| seeds.parse().expect("a number of seeds"))
+}
