@@ -50,8 +50,8 @@ demo: setup ## three nodes, real data, one of them killed on the way
 	cargo build $(TESTED) --bin cartwheel
 	@scripts/demo
 
-test: setup ## every test
-	cargo test $(TESTED)
+test: setup ## every test; sooner where cargo-nextest is installed
+	scripts/test $(TESTED)
 
 test-fast: ## the tests that need no RocksDB
 	cargo test $(FAST)
