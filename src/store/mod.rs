@@ -12,6 +12,7 @@
 
 mod batch;
 mod dirty_slice;
+mod disk_usage;
 mod hint_key;
 mod identity;
 mod range;
@@ -26,6 +27,7 @@ use bytes::Bytes;
 
 pub use batch::{Batch, BatchEntry, Family};
 pub use dirty_slice::DirtySlice;
+pub use disk_usage::{DiskPressure, DiskUsage};
 pub use hint_key::{HintKey, hint_recorded, hint_value};
 pub use identity::{Identity, IdentityError, STORE_FORMAT};
 pub use range::{Range, RangeRead, successor};
@@ -151,6 +153,11 @@ pub trait ReplicaStore: Committer {
 
     /// Reads a range, from disk if need be; completes as `RangeLoaded` to the shard's sink.
     fn load_range(&self, shard: ShardId, ticket: Ticket, range: Range);
+
+    /// The last sample of the disk usage, without waiting for the disk. `None` for a store without a disk.
+    fn disk_usage(&self) -> Option<DiskUsage> {
+        None
+    }
 
     /// Reads up to `limit` entries from `from` (inclusive) to `until` (exclusive), in key order. It
     /// blocks the caller's thread on the disk: use it only while opening a store.

@@ -1,0 +1,84 @@
+//! Disk usage of a store, and the watermarks at which a node stops taking data (decision 71).
+//!
+//! ```text
+//!   free space    pressure     stops
+//!   < 2 reserves  low          transfers to this node, hints
+//!   < 1 reserve   full         puts that this node coordinates or would count for
+//!   < 1/2 reserve exhausted    every replica write that adds a value
+//! ```
+//!
+//! Gets, deletes and tombstone GC never stop.
+
+use serde::{Deserialize, Serialize};
+
+/// The default reserve at most: RocksDB's largest compaction writes 1.6 GB before it frees any.
+const RESERVE_BYTES_MAX: u64 = 2 << 30;
+
+/// The default reserve of a small file system is one part in so many.
+const RESERVE_SHARE: u64 = 10;
+
+/// The size of a store, and the free space of its file system.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DiskUsage {
+    /// The bytes of tables and logs.
+    pub data_bytes: u64,
+    /// The bytes that the node's user can still write.
+    pub free_bytes: u64,
+    /// Puts are refused below so many free bytes (`storage.reserve_bytes`).
+    pub reserve_bytes: u64,
+}
+
+/// How full a disk is. Each level includes those before it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum DiskPressure {
+    /// Nothing is refused.
+    #[default]
+    Normal,
+    /// The node takes no transfers, and stores no hints.
+    Low,
+    /// The node counts for no put.
+    Full,
+    /// Its replicas store no new value, not even for a read repair.
+    Exhausted,
+}
+
+impl DiskUsage {
+    /// The reserve of a file system of `total_bytes`, unless one is configured.
+    pub fn default_reserve(total_bytes: u64) -> u64 {
+        (total_bytes / RESERVE_SHARE).min(RESERVE_BYTES_MAX)
+    }
+
+    /// The lowest watermark that the free space is below.
+    pub fn pressure(&self) -> DiskPressure {
+        match self.free_bytes {
+            free if free < self.reserve_bytes / 2 => DiskPressure::Exhausted,
+            free if free < self.reserve_bytes => DiskPressure::Full,
+            free if free < self.reserve_bytes.saturating_mul(2) => DiskPressure::Low,
+            _ => DiskPressure::Normal,
+        }
+    }
+
+    /// The bytes that transfers can add before they stop.
+    pub fn transfer_capacity(&self) -> u64 {
+        let watermark = self.reserve_bytes.saturating_mul(2);
+        self.free_bytes.saturating_sub(watermark)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn transfers_stop_before_puts_and_puts_before_repairs() {
+        let at = |free_bytes| DiskUsage {
+            data_bytes: 0,
+            free_bytes,
+            reserve_bytes: 100,
+        };
+        let levels = [200, 199, 100, 99, 50, 49].map(|free| at(free).pressure());
+        use DiskPressure::{Exhausted, Full, Low, Normal};
+        assert_eq!(levels, [Normal, Low, Low, Full, Full, Exhausted]);
+        assert_eq!([at(250), at(150)].map(|at| at.transfer_capacity()), [50, 0]);
+    }
+}
