@@ -195,11 +195,13 @@ pub enum PlantedBug {
     TrustAReplacedStore = 91,
     /// A replica replies `Same` to a read with the sum of a leaf, whatever its own sum is.
     ConfirmAnyLeaf = 92,
+    /// A merge discards the version of a closed origin, and keeps the history that replaces a live value.
+    TrustAClosedOrigin = 93,
 }
 
 impl PlantedBug {
     /// Every bug with its name.
-    pub const ALL: [(&'static str, Self); 92] = [
+    pub const ALL: [(&'static str, Self); 93] = [
         ("acknowledge-before-write", Self::AcknowledgeBeforeWrite),
         ("skip-the-overlay", Self::SkipTheOverlay),
         ("reuse-an-origin", Self::ReuseAnOrigin),
@@ -298,6 +300,7 @@ impl PlantedBug {
         ("take-a-late-forward", Self::TakeALateForward),
         ("trust-a-replaced-store", Self::TrustAReplacedStore),
         ("confirm-any-leaf", Self::ConfirmAnyLeaf),
+        ("trust-a-closed-origin", Self::TrustAClosedOrigin),
     ];
 
     /// The bug with this name.

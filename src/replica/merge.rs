@@ -72,7 +72,11 @@ pub(super) fn merge(
     }
     let mut record = local.map_or_else(|| Ok(Record::new()), Record::decode_unchecked)?;
     let mut other = Record::decode(incoming)?;
-    let is_stale = other.drop_obsolete(&record, |dot| ours.covers(dot));
+    // Before either side drops a version.
+    let (replaces_ours, replaces_theirs) = (other.replaces(&record), record.replaces(&other));
+    let is_stale = other.drop_obsolete(&record, |dot| {
+        proves_obsolete(|dot| ours.covers(dot), dot, replaces_ours)
+    });
     if local.is_none() {
         let is_known = other.is_settled(|dot| ours.covers(dot));
         let record = match is_stale {
@@ -84,7 +88,9 @@ pub(super) fn merge(
     let ended = record.ended_writes(|dot| ours.has_ended(dot));
     other.settle(|dot| ours.has_taken(&record, dot));
     if let Some(theirs) = theirs.filter(|_| !failpoints::is_planted(PlantedBug::KeepTheCovered)) {
-        record.drop_obsolete(&other, |dot| theirs.covers(dot));
+        record.drop_obsolete(&other, |dot| {
+            proves_obsolete(|dot| theirs.covers(dot), dot, replaces_theirs)
+        });
         record.settle(|dot| theirs.covers(dot) && !other.history().knows(dot.origin));
     }
     let losses = record.merge(&other, rule);
@@ -93,6 +99,21 @@ pub(super) fn merge(
     }
     settle(&mut record);
     Ok((Some(record.encode()), losses))
+}
+
+/// Whether the clock of an owner that lacks a version proves the version obsolete.
+///
+/// A closed origin also covers writes that no owner has received. An owner that still has the value which such a write
+/// replaces can't have processed the write: without its version the history would erase that value (decision 69).
+fn proves_obsolete(covers: impl Fn(Dot) -> bool, dot: Dot, replaces_a_value: bool) -> bool {
+    let is_closed = || {
+        covers(Dot {
+            counter: u64::MAX,
+            ..dot
+        })
+    };
+    let trusts = failpoints::is_planted(PlantedBug::TrustAClosedOrigin);
+    covers(dot) && (trusts || !replaces_a_value || !is_closed())
 }
 
 #[cfg(test)]
@@ -219,5 +240,19 @@ mod tests {
             |_| {},
         );
         assert_eq!(merged.unwrap().0, Some(old));
+    }
+
+    #[test]
+    fn a_write_of_a_closed_origin_takes_effect_as_a_whole_or_not_at_all() {
+        let closed = u64::MAX;
+        for rule in RULES {
+            // The history of the update covers the older dot of its origin.
+            let (old, update) = (value(5), value(6));
+            let at_a_peer = merged(Some(&old), &update, (closed, None), rule).unwrap();
+            assert_eq!(at_a_peer.versions(), update.versions());
+            let at_home = merged(Some(&update), &old, (6, Some(closed)), rule).unwrap();
+            assert_eq!(at_home.versions(), update.versions());
+            assert_eq!(merged(None, &update, (closed, None), rule), None);
+        }
     }
 }

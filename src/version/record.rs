@@ -239,6 +239,12 @@ impl Record {
         }
     }
 
+    /// Whether this record has replaced a version that another one still holds.
+    pub fn replaces(&self, other: &Self) -> bool {
+        let mut versions = other.versions.iter();
+        versions.any(|version| self.has_replaced(version))
+    }
+
     /// Whether one of the versions has this dot.
     pub(super) fn holds(&self, dot: Dot) -> bool {
         self.versions.iter().any(|version| version.has(dot))

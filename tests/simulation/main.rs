@@ -22,6 +22,7 @@ mod link_faults;
 mod lost_majorities;
 mod members;
 mod moves;
+mod operator_faults;
 mod peer_states;
 mod request_ids;
 mod same_seed;

@@ -24,7 +24,11 @@ enum Shown {
 use Shown::{By, In};
 
 /// Each bug, and what shows it soonest.
-const BUGS: [(PlantedBug, Shown); 92] = [
+const BUGS: [(PlantedBug, Shown); 93] = [
+    (
+        PlantedBug::TrustAClosedOrigin,
+        In(cases::returning_stores::after_their_origins_were_closed),
+    ),
     (PlantedBug::ConfirmAnyLeaf, By(THREE_NODES)),
     (
         PlantedBug::TrustAReplacedStore,

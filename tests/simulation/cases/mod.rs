@@ -24,6 +24,7 @@ pub mod members;
 pub mod power_cuts;
 pub mod repeats;
 pub mod retries;
+pub mod returning_stores;
 pub mod stragglers;
 pub mod twins;
 pub mod unsynced_answers;

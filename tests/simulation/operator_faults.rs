@@ -1,0 +1,16 @@
+//! Faults that operators cause or meet: directories, disks, clocks, and changes of the layout that go wrong.
+
+use cartwheel_simulation::Simulation;
+
+use crate::cases;
+
+/// Runs the first seed, or as many as `make sim-cases` asks for.
+fn holds(case: fn(u64) -> Simulation) {
+    let seeds = std::env::var("CARTWHEEL_SEEDS").map_or(1, |seeds| seeds.parse().unwrap_or(1));
+    (1..=seeds).for_each(|seed| case(seed).run().assert_clean());
+}
+
+#[test]
+fn a_directory_that_returns_after_its_origins_were_closed_erases_nothing() {
+    holds(cases::returning_stores::after_their_origins_were_closed);
+}
