@@ -197,11 +197,13 @@ pub enum PlantedBug {
     ConfirmAnyLeaf = 92,
     /// A merge discards the version of a closed origin, and keeps the history that replaces a live value.
     TrustAClosedOrigin = 93,
+    /// A store that has lost records with its logs keeps the clocks that cover them.
+    KeepClocksWithoutLogs = 94,
 }
 
 impl PlantedBug {
     /// Every bug with its name.
-    pub const ALL: [(&'static str, Self); 93] = [
+    pub const ALL: [(&'static str, Self); 94] = [
         ("acknowledge-before-write", Self::AcknowledgeBeforeWrite),
         ("skip-the-overlay", Self::SkipTheOverlay),
         ("reuse-an-origin", Self::ReuseAnOrigin),
@@ -301,6 +303,7 @@ impl PlantedBug {
         ("trust-a-replaced-store", Self::TrustAReplacedStore),
         ("confirm-any-leaf", Self::ConfirmAnyLeaf),
         ("trust-a-closed-origin", Self::TrustAClosedOrigin),
+        ("keep-clocks-without-logs", Self::KeepClocksWithoutLogs),
     ];
 
     /// The bug with this name.

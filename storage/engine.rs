@@ -22,7 +22,7 @@ use crate::directory::Lock;
 use crate::journal::Journal;
 use crate::packs::{self, PACKED, pack_of};
 use crate::synced_mark::{BEYOND_ALL, SyncedMark};
-use crate::{OpenError, log_check, tuning};
+use crate::{OpenError, commit_number, log_check, tuning};
 
 /// The most bytes that RocksDB adds to a change in a batch, the batch's header included.
 const ENTRY_OVERHEAD: usize = 24;
@@ -72,6 +72,10 @@ impl Engine {
         let found = db.latest_sequence_number();
         let lost = synced.filter(|synced| *synced > found);
         let lost = lost.map(|synced| loss_of(path, synced, found));
+        let lost = lost.or_else(|| {
+            let path = path.to_owned();
+            families_differ(&db).then_some(OpenError::FamiliesDiffer { path })
+        });
         let has_lost = lost.is_some();
         match lost {
             Some(lost) if !accept_lost_writes => return Err(lost),
@@ -267,12 +271,21 @@ impl Journal for Arc<Engine> {
         // sort is stable: the last change of a key stays the last.
         entries.sort_by(|one, other| (one.family, &one.key).cmp(&(other.family, &other.key)));
         let bytes = entries.iter().map(|entry| entry.bytes() + ENTRY_OVERHEAD);
-        let mut joined = WriteBatch::with_capacity_bytes(bytes.sum());
+        let numbers =
+            commit_number::FAMILIES.len() * (commit_number::KEY.len() + 2 * ENTRY_OVERHEAD);
+        let mut joined = WriteBatch::with_capacity_bytes(bytes.sum::<usize>() + numbers);
         for entries in entries.chunk_by(|one, next| one.family == next.family) {
             let handle = self.handle(entries[0].family, StoreOperation::Write)?;
             match entries[0].family {
                 PACKED => add_packed(&mut joined, handle, entries),
                 _ => add_each(&mut joined, handle, entries),
+            }
+        }
+        if !entries.is_empty() {
+            let number = self.db.latest_sequence_number().to_be_bytes();
+            for family in commit_number::FAMILIES {
+                let handle = self.handle(family, StoreOperation::Write)?;
+                joined.put_cf(handle, commit_number::KEY, number);
             }
         }
         let written = self.db.write_opt(joined, &self.unsynced);
@@ -285,6 +298,17 @@ impl Journal for Arc<Engine> {
         synced.map_err(|error| failed(StoreOperation::Sync, error))?;
         self.mark.set(written).map_err(unmarked)
     }
+}
+
+/// A number in a damaged block proves nothing: the scrub reports that block.
+fn families_differ(db: &DB) -> bool {
+    let number = |family: Family| {
+        let handle = db.cf_handle(&family.name())?;
+        db.get_cf_opt(handle, commit_number::KEY, &tuning::uncached())
+            .ok()
+    };
+    let numbers = commit_number::FAMILIES.into_iter();
+    !numbers.filter_map(number).all_equal()
 }
 
 fn loss_of(path: &Path, synced: u64, found: u64) -> OpenError {

@@ -13,6 +13,7 @@
 #![warn(missing_docs)]
 
 mod commit;
+mod commit_number;
 mod creation;
 mod directory;
 mod engine;

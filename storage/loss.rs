@@ -6,23 +6,20 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use cartwheel::key::PartitionId;
 use cartwheel::merkle::{ClockKey, Recount, StoreMark};
-use cartwheel::store::{Batch, Family, StoreError};
+use cartwheel::store::{Family, StoreError};
 
 use crate::engine::Engine;
 use crate::journal::Journal;
 
 /// Sums the leaves anew, removes the clocks, and marks the store for a rebuild. It reads all records.
 pub(crate) fn note(engine: &Arc<Engine>, partitions: u32) -> Result<(), StoreError> {
-    let mut batch = recounted(engine, partitions)?;
     let (from, until) = ClockKey::RANGE;
-    for (clock, _) in engine.scan(Family::Meta, from, until, usize::MAX)? {
-        batch.delete(Family::Meta, clock);
-    }
-    let key = Bytes::from_static(StoreMark::KEY);
-    batch.put(Family::Meta, key, lost_mark(engine)?.to_bytes());
+    let clocks = engine.scan(Family::Meta, from, until, usize::MAX)?;
+    let clocks = clocks.into_iter().map(|(key, _)| key);
+    let mark = engine.get(Family::Meta, StoreMark::KEY)?;
+    let batch = recounted(engine, partitions)?.after_lost_writes(clocks, mark.as_ref());
     // One write: the synced mark shows the loss only until the next one.
     engine.write([&batch].into_iter())?;
     engine.sync()?;
@@ -30,7 +27,7 @@ pub(crate) fn note(engine: &Arc<Engine>, partitions: u32) -> Result<(), StoreErr
     engine.sync_mark()
 }
 
-fn recounted(engine: &Engine, partitions: u32) -> Result<Batch, StoreError> {
+fn recounted(engine: &Engine, partitions: u32) -> Result<Recount, StoreError> {
     let stored = engine.entries(Family::Trees, &[], &[u8::MAX; 4])?;
     let mut recount = Recount::new(partitions.trailing_zeros() as u8, stored)?;
     for partition in (0..=u16::MAX).take(partitions as usize) {
@@ -39,14 +36,5 @@ fn recounted(engine: &Engine, partitions: u32) -> Result<Batch, StoreError> {
         let records = engine.entries(Family::Objects, &range.0, &range.1)?;
         recount.add(PartitionId(partition), records)?;
     }
-    Ok(recount.into_batch())
-}
-
-/// The stored mark may be among the lost writes, or be older.
-fn lost_mark(engine: &Engine) -> Result<StoreMark, StoreError> {
-    let stored = engine.get(Family::Meta, StoreMark::KEY)?;
-    let mark = stored.and_then(|stored| StoreMark::parse(&stored).ok());
-    let mut mark = mark.unwrap_or_default();
-    mark.lose();
-    Ok(mark)
+    Ok(recount)
 }

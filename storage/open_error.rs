@@ -131,6 +131,12 @@ pub enum OpenError {
         /// The store's directory.
         path: PathBuf,
     },
+    /// The logs lack writes that some tables have, so records, leaves and clocks are of different times.
+    #[error("the files *.log of {} lack writes that some of its tables have", path.display())]
+    FamiliesDiffer {
+        /// The store's directory.
+        path: PathBuf,
+    },
     /// The system refuses it: a directory, a file or a thread.
     #[error("can't open {}: {source}", path.display())]
     Io {

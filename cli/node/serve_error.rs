@@ -68,7 +68,7 @@ impl ServeError {
             Self::StoreOnDisk { .. } => {
                 "Set storage.kind to \"rocksdb\", or give this node its own directory: node.data_dir, or --data."
             }
-            Self::Store(OpenError::LostSynced { .. }) => {
+            Self::Store(OpenError::LostSynced { .. } | OpenError::FamiliesDiffer { .. }) => {
                 "The disk, or a copy of its files, is damaged: check it. If the other nodes are intact, start once with --accept-lost-writes: the node gets what it has lost from them before it replies to reads."
             }
             Self::Store(OpenError::LogsMissing { .. }) => {

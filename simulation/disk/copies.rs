@@ -14,6 +14,11 @@ impl Copies {
         *self.0.borrow_mut() = Some(store.snapshot());
     }
 
+    /// The copy; empty if none was made.
+    pub fn image(&self) -> Image {
+        self.0.borrow().clone().unwrap_or_default()
+    }
+
     /// The copy takes the place of the directory, which is kept as the copy: a second time, the
     /// lives of both have gone on from one past. False if there is no copy.
     pub fn change_places(&self, store: &MemoryStore) -> bool {

@@ -1,6 +1,7 @@
 //! The disk of a simulated node: it outlives the node, and takes its time.
 
 mod copies;
+mod lost_logs;
 mod slow_store;
 mod trees;
 
@@ -18,6 +19,7 @@ use cartwheel::version::{Dot, Record, Value, Version};
 
 use crate::dice::Dice;
 use crate::history::name_of;
+use cartwheel::store::StoreError;
 use copies::Copies;
 use slow_store::SlowStore;
 pub use slow_store::Submitted;
@@ -95,6 +97,14 @@ impl Disk {
     /// What it holds and the copy of it change places; false if there is none.
     pub fn change_places(&self) -> bool {
         self.copies.change_places(self.store.memory())
+    }
+
+    /// Loses the records that were written since its copy, and keeps their leaves and clocks until the next opening.
+    pub fn lose_logs(&self, partition_bits: u8) -> Result<(), StoreError> {
+        let (memory, flushed) = (self.store.memory(), self.copies.image());
+        let image = lost_logs::opened_without_logs(memory.snapshot(), &flushed, partition_bits)?;
+        memory.restore(image);
+        Ok(())
     }
 
     /// The next write or sync fails, and the store with it.

@@ -23,6 +23,23 @@ impl Saboteur {
         }
     }
 
+    pub(super) fn lose_logs(&mut self, sim: &mut Sim<'_>, node: u64) {
+        self.crash(sim, node);
+        if !self.ledger.allows_all(node) {
+            return;
+        }
+        let held = self.ledger.held_by(node);
+        held.iter().for_each(|key| self.ledger.damage(node, key));
+        let partition_bits = self.ledger.placement().partition_bits();
+        self.losing(node, sim.elapsed(), |saboteur| {
+            if let Err(error) = saboteur.disk(node).lose_logs(partition_bits) {
+                saboteur
+                    .trace
+                    .fail(format!("node {node} can't recount its leaves: {error}"));
+            }
+        });
+    }
+
     pub(super) fn roll_back(&mut self, sim: &mut Sim<'_>, node: u64) {
         self.crash(sim, node);
         let mut changed = false;

@@ -91,6 +91,9 @@ pub enum Fault {
     /// and the next time it is a clone that has gone on elsewhere. It is down until it is
     /// restarted.
     RollBack(u64),
+    /// A node loses power and its logs, when its records were last flushed at [`Fault::CopyDisk`], and its leaves and
+    /// clocks just now. It is down until it is restarted, which accepts the loss.
+    LoseLogs(u64),
     /// A second process with the id of a node opens a copy of its directory, once a run for each
     /// node, at an address of its own: see [`Cluster::client_of_twin`](crate::Cluster::client_of_twin).
     OpenTwice(u64),
@@ -165,6 +168,7 @@ impl Fault {
             Self::Wipe(_) => "wipe",
             Self::CopyDisk(_) => "copy",
             Self::RollBack(_) => "roll back",
+            Self::LoseLogs(_) => "lose logs",
             Self::OpenTwice(_) => "open twice",
             Self::Machine(_, MachineFault::Pause) => "pause",
             Self::Machine(_, MachineFault::SlowDown(_)) => "slow down",
@@ -220,6 +224,7 @@ impl Fault {
             Self::Wipe(node)
             | Self::CopyDisk(node)
             | Self::RollBack(node)
+            | Self::LoseLogs(node)
             | Self::OpenTwice(node)
             | Self::Machine(node, _)
             | Self::Fail(node, _)

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
+use super::store_mark::StoreMark;
 use super::{Forest, LeafKey, Replaced};
+use crate::failpoints::{self, PlantedBug};
 use crate::key::PartitionId;
 use crate::store::{Batch, Family, SliceId, StoreError, StoredKey};
 use crate::version::Record;
@@ -63,6 +65,28 @@ impl Recount {
         }
         forest.write(&mut self.batch);
         Ok(())
+    }
+
+    /// The batch of a store that has lost writes: it replaces all leaves, removes the clocks with these keys, and marks
+    /// the store for a rebuild. The stored mark may be among the lost writes, or be older.
+    pub fn after_lost_writes(
+        self,
+        clocks: impl Iterator<Item = Bytes>,
+        mark: Option<&Bytes>,
+    ) -> Batch {
+        let mut batch = self.into_batch();
+        if !failpoints::is_planted(PlantedBug::KeepClocksWithoutLogs) {
+            clocks.for_each(|clock| batch.delete(Family::Meta, clock));
+        }
+        let mark = mark.and_then(|mark| StoreMark::parse(mark).ok());
+        let mut mark = mark.unwrap_or_default();
+        mark.lose();
+        batch.put(
+            Family::Meta,
+            Bytes::from_static(StoreMark::KEY),
+            mark.to_bytes(),
+        );
+        batch
     }
 
     /// The batch that replaces all leaves.

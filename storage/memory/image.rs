@@ -16,7 +16,7 @@ pub struct Image {
 
 impl Image {
     /// Applies all of a batch, in its order.
-    pub(super) fn apply(&mut self, batch: &Batch) {
+    pub fn apply(&mut self, batch: &Batch) {
         for entry in batch.entries() {
             let family = self.families.entry(entry.family).or_default();
             match &entry.value {
@@ -24,6 +24,12 @@ impl Image {
                 None => family.remove(&entry.key),
             };
         }
+    }
+
+    /// Takes one family from an earlier image, as after a loss of the logs.
+    pub fn roll_back(&mut self, family: Family, earlier: &Self) {
+        let entries = earlier.families.get(&family).cloned();
+        self.families.insert(family, entries.unwrap_or_default());
     }
 
     pub(super) fn get(&self, family: Family, key: &[u8]) -> Option<Bytes> {

@@ -37,6 +37,27 @@ fn a_store_without_logs_is_refused_and_whole_once_they_are_back() {
     assert_eq!(all(&store, Family::Objects).len(), 2);
 }
 
+/// A power cut may leave an older synced mark, or none.
+#[test]
+fn emptied_logs_are_noticed_without_the_synced_mark() {
+    let directory = with_a_record_only_in_the_log();
+    let logs = files(directory.path(), "log").into_iter();
+    for file in logs.chain([directory.path().join("cartwheel.synced")]) {
+        fs::write(file, []).unwrap();
+    }
+    for _ in 0..2 {
+        let refused = RocksStore::open(options(directory.path())).err();
+        let is_noticed = matches!(refused, Some(OpenError::FamiliesDiffer { .. }));
+        assert!(is_noticed, "{refused:?}");
+    }
+    let mut accepting = options(directory.path());
+    accepting.accept_lost_writes = true;
+    drop(RocksStore::open(accepting).unwrap());
+    let store = RocksStore::open(options(directory.path())).unwrap();
+    let (from, until) = ClockKey::RANGE;
+    assert_eq!(store.scan(Family::Meta, from, until, 1).unwrap(), []);
+}
+
 /// A leaf would hide the lost record from the rebuild, and a clock would make other owners remove it.
 #[test]
 fn neither_leaves_nor_clocks_speak_of_records_that_were_lost_with_the_logs() {

@@ -14,3 +14,8 @@ fn holds(case: fn(u64) -> Simulation) {
 fn a_directory_that_returns_after_its_origins_were_closed_erases_nothing() {
     holds(cases::returning_stores::after_their_origins_were_closed);
 }
+
+#[test]
+fn a_directory_without_its_logs_erases_nothing() {
+    holds(cases::returning_stores::without_their_logs);
+}

@@ -24,7 +24,11 @@ enum Shown {
 use Shown::{By, In};
 
 /// Each bug, and what shows it soonest.
-const BUGS: [(PlantedBug, Shown); 93] = [
+const BUGS: [(PlantedBug, Shown); 94] = [
+    (
+        PlantedBug::KeepClocksWithoutLogs,
+        In(cases::returning_stores::without_their_logs),
+    ),
     (
         PlantedBug::TrustAClosedOrigin,
         In(cases::returning_stores::after_their_origins_were_closed),

@@ -66,6 +66,25 @@ pub fn after_their_origins_were_closed(seed: u64) -> Simulation {
         .at(secs(39), Fault::Restart(vec![3]))
 }
 
+/// Node 3 has flushed its clocks and not its records, and loses its logs.
+pub fn without_their_logs(seed: u64) -> Simulation {
+    Simulation::from_seed(seed)
+        .named("a directory that returns without its logs")
+        .step(millis(8))
+        .configure(frequent_repair)
+        .client("alice", |cluster| async move {
+            let carts = cluster.client().await.bucket();
+            cluster.until(secs(2)).await;
+            for key in 0..KEYS {
+                carts.put(format!("cart-{key}"), "milk").w(3).await?;
+            }
+            Ok(())
+        })
+        .at(secs(1), Fault::CopyDisk(3))
+        .at(secs(5), Fault::LoseLogs(3))
+        .at(secs(6), Fault::Restart(vec![3]))
+}
+
 fn frequent_repair(config: &mut Config) {
     config.ring.partitions = 4;
     config.repair.compare_round_ms = 200;
