@@ -199,11 +199,13 @@ pub enum PlantedBug {
     TrustAClosedOrigin = 93,
     /// A store that has lost records with its logs keeps the clocks that cover them.
     KeepClocksWithoutLogs = 94,
+    /// Later writes evict the id of a retried write like any other.
+    EvictRetriedGhosts = 95,
 }
 
 impl PlantedBug {
     /// Every bug with its name.
-    pub const ALL: [(&'static str, Self); 94] = [
+    pub const ALL: [(&'static str, Self); 95] = [
         ("acknowledge-before-write", Self::AcknowledgeBeforeWrite),
         ("skip-the-overlay", Self::SkipTheOverlay),
         ("reuse-an-origin", Self::ReuseAnOrigin),
@@ -304,6 +306,7 @@ impl PlantedBug {
         ("confirm-any-leaf", Self::ConfirmAnyLeaf),
         ("trust-a-closed-origin", Self::TrustAClosedOrigin),
         ("keep-clocks-without-logs", Self::KeepClocksWithoutLogs),
+        ("evict-retried-ghosts", Self::EvictRetriedGhosts),
     ];
 
     /// The bug with this name.

@@ -183,6 +183,10 @@ pub const EXTENSION_CREDITS: u32 = 64;
 /// none with 8.
 pub const GHOSTS_MAX: usize = 8;
 
+/// The most ids of retried writes that a record keeps beside its last ghosts, each until tombstone GC has passed its
+/// write. Each costs 24 bytes of every write to its key.
+pub const RETRIED_GHOSTS_MAX: usize = 256;
+
 /// Finished requests that a shard remembers, so that a retry gets its first reply.
 pub const FINISHED_REQUESTS_MAX: usize = 4096;
 

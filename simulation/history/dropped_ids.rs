@@ -1,5 +1,6 @@
 //! The ids of puts whose values were replaced: a record remembers so many of them, and drops the
-//! oldest. An attempt that turns up then is a value like any other.
+//! oldest. An attempt that turns up then is a value like any other. That is no excuse for an owner that has stored
+//! the put as a retried one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -20,6 +21,8 @@ struct Attempt {
 pub struct DroppedIds {
     attempts: Vec<Attempt>,
     dots: BTreeSet<Dot>,
+    /// The puts that each owner has stored as retried.
+    retried: BTreeSet<(u64, RequestId)>,
     /// By owner, how many attempts it was compared with, and those among them that it has not
     /// dropped.
     kept: BTreeMap<u64, (usize, Vec<Attempt>)>,
@@ -42,6 +45,9 @@ impl DroppedIds {
 
     /// Looks at what an owner stores since that time.
     pub(crate) fn look(&mut self, owner: u64, record: &Record, since: Duration) {
+        let retried = record.versions().iter().filter(|version| version.repeated);
+        self.retried
+            .extend(retried.map(|version| (owner, version.request)));
         if record.ghosts().len() < GHOSTS_MAX {
             return;
         }
@@ -52,7 +58,8 @@ impl DroppedIds {
             // A live version of the put without this dot was minted after the id had been dropped.
             let is_live = record.dots().any(|dot| dot == attempt.dot);
             let is_gone = record.history().contains(attempt.dot) && !is_live;
-            is_gone && !record.ghosts().contains(attempt.request)
+            let is_retried = self.retried.contains(&(owner, attempt.request));
+            is_gone && !is_retried && !record.ghosts().contains(attempt.request)
         };
         for attempt in kept.extract_if(.., |attempt| is_dropped(attempt)) {
             let owners = self.dropped.entry(attempt.value).or_default();

@@ -97,6 +97,7 @@ pub(super) fn merge(
     if let Some(ended) = ended {
         record.remove_ghosts(&ended);
     }
+    record.unpin_ghosts(|dot| ours.has_ended(dot));
     settle(&mut record);
     Ok((Some(record.encode()), losses))
 }

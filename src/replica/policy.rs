@@ -401,6 +401,8 @@ impl Policy {
             }
             written.remove_ghosts(&ended);
         }
+        written.record.unpin_ghosts(|dot| ours.has_ended(dot));
+        written.context.ghosts.unpin(|dot| ours.has_ended(dot));
         self.counters.ghosts_dropped += written.ghosts_dropped as u64;
         if let Some(dot) = written.dot {
             let finished = (dot, written.stamp);

@@ -254,6 +254,9 @@ fn answered_context(
     let repeated = write.repeated && write.value.is_some();
     if repeated || own.is_some_and(|own| own.repeated) {
         ghosts.insert(write.request);
+        if let Some(dot) = own.map(|own| own.dot).or(dot) {
+            ghosts.pin(write.request, dot);
+        }
     }
     Context {
         history,

@@ -6,7 +6,9 @@
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::RequestId;
+use super::retried::Retried;
+use super::{Dot, RequestId};
+use crate::failpoints::{self, PlantedBug};
 use crate::limits::GHOSTS_MAX;
 
 /// 64-bit hash of a request id: enough, since ids are compared within one key.
@@ -14,11 +16,12 @@ type ShortId = u64;
 
 const SHORT_ID_LEN: usize = size_of::<ShortId>();
 
-/// At most [`GHOSTS_MAX`] ids, the oldest first.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+/// The last [`GHOSTS_MAX`] ids, the oldest first; and apart from these, the ids of writes that were retried.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Ghosts {
     ids: [ShortId; GHOSTS_MAX],
     len: usize,
+    retried: Retried,
 }
 
 /// Writes of which no unknown attempt can exist any more: they need no ghost.
@@ -32,36 +35,48 @@ impl EndedWrites {
     }
 
     pub(super) fn new(ghosts: &Ghosts, live: impl Iterator<Item = RequestId>) -> Self {
-        Self(
-            ghosts
-                .ids()
-                .iter()
-                .copied()
-                .chain(live.map(short))
-                .collect(),
-        )
+        let ids = ghosts.ids().iter().copied().chain(ghosts.retried.ids());
+        Self(ids.chain(live.map(short)).collect())
     }
 }
 
 impl Ghosts {
     /// Whether the write is a ghost.
     pub fn contains(&self, request: RequestId) -> bool {
-        self.ids().contains(&short(request))
+        let id = short(request);
+        self.ids().contains(&id) || self.retried.ids().any(|retried| retried == id)
     }
 
-    /// Number of ghosts.
+    /// Number of ghosts, without older ones of retried writes.
     pub fn len(&self) -> usize {
         self.len
     }
 
     /// Whether there are no ghosts.
     pub fn is_empty(&self) -> bool {
-        self.len == 0
+        self.len == 0 && self.retried.is_empty()
     }
 
     /// Adds a write. Returns the number of ghosts dropped for it, oldest first.
     pub fn insert(&mut self, request: RequestId) -> usize {
         self.push(short(request))
+    }
+
+    /// Keeps the id of a retried write, which has an attempt with this dot, whatever is added later.
+    pub fn pin(&mut self, request: RequestId, dot: Dot) {
+        if !failpoints::is_planted(PlantedBug::EvictRetriedGhosts) {
+            self.retried.insert(short(request), dot);
+        }
+    }
+
+    /// Keeps the ids that another set has pinned.
+    pub(super) fn pin_all(&mut self, other: &Self) {
+        self.retried.join(&other.retried);
+    }
+
+    /// Unpins the writes of which no unknown attempt can exist any more.
+    pub fn unpin(&mut self, has_ended: impl Fn(Dot) -> bool) {
+        self.retried.retain(|_, dot| !has_ended(dot));
     }
 
     /// Adds writes. Returns the number of ghosts dropped for them.
@@ -71,6 +86,7 @@ impl Ghosts {
 
     /// Adds the ghosts of another set as the newest. Returns the number dropped for them.
     pub fn join(&mut self, other: &Self) -> usize {
+        self.pin_all(other);
         // Pushed without this filter, an id could drop another that a later push adds again.
         let news = self.news_of(other);
         news.ids().iter().map(|id| self.push(*id)).sum()
@@ -80,7 +96,8 @@ impl Ghosts {
     pub fn join_older(&mut self, other: &Self) -> usize {
         let mut joined = self.news_of(other);
         let dropped = self.ids().iter().map(|id| joined.push(*id)).sum();
-        *self = joined;
+        (self.ids, self.len) = (joined.ids, joined.len);
+        self.pin_all(other);
         dropped
     }
 
@@ -95,40 +112,60 @@ impl Ghosts {
 
     /// The ghosts except this write.
     pub fn without(&self, request: RequestId) -> Self {
-        if !self.contains(request) {
-            return *self;
+        let mut others = self.clone();
+        if self.contains(request) {
+            others.retain(|id| id != short(request));
         }
-        let mut others = Self::default();
-        let kept = self.ids().iter().filter(|id| **id != short(request));
-        kept.for_each(|id| {
-            others.push(*id);
-        });
         others
     }
 
     /// Removes the ghosts whose writes have ended.
     pub fn remove(&mut self, ended: &EndedWrites) {
-        let all = std::mem::take(self);
-        for id in all.ids().iter().filter(|id| !ended.0.contains(id)) {
+        self.retain(|id| !ended.0.contains(&id));
+    }
+
+    fn retain(&mut self, keeps: impl Fn(ShortId) -> bool) {
+        let mut all = std::mem::take(self);
+        for id in all.ids().iter().filter(|id| keeps(**id)) {
             self.push(*id);
         }
+        all.retried.retain(|id, _| keeps(id));
+        self.retried = all.retried;
     }
 
     /// The length of the encoded ids in bytes.
     pub fn encoded_len(&self) -> usize {
-        SHORT_ID_LEN * self.len
+        let count = usize::from(!self.retried.is_empty());
+        count + SHORT_ID_LEN * self.len + self.retried.encoded_len()
     }
 
-    /// Encodes the ids, eight bytes each.
-    pub(super) fn to_bytes(self) -> Vec<u8> {
-        let mut bytes = Vec::with_capacity(SHORT_ID_LEN * self.len);
+    /// Encodes the ids, eight bytes each. If any are pinned, one byte before the ids counts them, and the pinned ones follow.
+    pub(super) fn to_bytes(&self) -> Vec<u8> {
+        let mut bytes = Vec::with_capacity(self.encoded_len());
+        if !self.retried.is_empty() {
+            bytes.push(self.len as u8);
+        }
         let ids = self.ids().iter();
         ids.for_each(|id| bytes.extend_from_slice(&id.to_be_bytes()));
+        self.retried.encode(&mut bytes);
         bytes
     }
 
     /// Decodes ids; `None` if the length is invalid.
     pub(super) fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        if bytes.len().is_multiple_of(SHORT_ID_LEN) {
+            return Self::from_ids(bytes);
+        }
+        let (count, rest) = bytes.split_first()?;
+        let (ids, retried) = rest.split_at_checked(usize::from(*count) * SHORT_ID_LEN)?;
+        let retried = Retried::decode(retried)?;
+        Some(Self {
+            retried,
+            ..Self::from_ids(ids)?
+        })
+    }
+
+    fn from_ids(bytes: &[u8]) -> Option<Self> {
         let (ids, rest) = bytes.as_chunks::<SHORT_ID_LEN>();
         if !rest.is_empty() || ids.len() > GHOSTS_MAX {
             return None;
@@ -216,5 +253,20 @@ mod tests {
         assert_eq!(Ghosts::from_bytes(&[0; 9]), None);
         let too_many = vec![1; (GHOSTS_MAX + 1) * SHORT_ID_LEN];
         assert_eq!(Ghosts::from_bytes(&too_many), None);
+    }
+
+    #[test]
+    fn a_pinned_id_outlasts_later_writes_until_its_attempts_have_ended() {
+        let origin = crate::version::Origin(1);
+        let (mut retried, dot) = (ghosts([0]), Dot { origin, counter: 5 });
+        retried.pin(id(0), dot);
+        let mut later = ghosts(1..100);
+        later.join_older(&retried);
+        assert!(later.contains(id(0)) && !later.without(id(0)).contains(id(0)));
+        assert_eq!(Ghosts::from_bytes(&later.to_bytes()), Some(later.clone()));
+        later.unpin(|ended| ended != dot);
+        assert!(later.contains(id(0)));
+        later.unpin(|ended| ended == dot);
+        assert_eq!(later, ghosts(1..100));
     }
 }

@@ -38,8 +38,14 @@ impl Record {
             seen || handed_on.contains(version.request)
         };
         let is_older = self.history.includes(&context.history);
-        let replaced = self.versions.iter().filter(named);
-        let replaced: Vec<RequestId> = replaced.map(|version| version.request).collect();
+        self.ghosts.pin_all(&handed_on);
+        let mut replaced = Vec::new();
+        for version in self.versions.iter().filter(named) {
+            replaced.push(version.request);
+            if version.repeated {
+                self.ghosts.pin(version.request, version.dot);
+            }
+        }
         self.versions
             .retain(|version| !replaced.contains(&version.request));
         self.cover(&context.history);
@@ -120,12 +126,16 @@ impl Record {
     /// ghosts.
     fn merge_siblings(&mut self, other: &Self) -> usize {
         let replaced = self.replaced_between(other);
-        let known = self.ghosts;
+        let known = self.ghosts.clone();
         let is_gone = |version: &Version| {
             let request = version.request;
             let ghost = known.contains(request) || other.ghosts.contains(request);
             ghost || replaced.contains(&request)
         };
+        let retried = self.versions.iter().chain(&other.versions);
+        for version in retried.filter(|version| version.repeated && is_gone(version)) {
+            self.ghosts.pin(version.request, version.dot);
+        }
         self.versions.retain(|version| !is_gone(version));
         let others = other.versions.iter().filter(|version| !is_gone(version));
         others.for_each(|version| self.join_version(version));

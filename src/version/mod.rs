@@ -29,6 +29,7 @@ mod planted;
 mod record;
 mod record_error;
 mod request;
+mod retried;
 mod secret_digest;
 mod stamp;
 mod successor;

@@ -173,9 +173,10 @@ impl Record {
         &self,
         named: impl IntoIterator<Item = &'version Version>,
     ) -> Ghosts {
-        let mut ghosts = self.ghosts;
+        let mut ghosts = self.ghosts.clone();
         for version in named.into_iter().filter(|version| version.repeated) {
             ghosts.insert(version.request);
+            ghosts.pin(version.request, version.dot);
         }
         ghosts
     }
@@ -210,6 +211,11 @@ impl Record {
     /// Removes the ghosts whose writes have ended.
     pub fn remove_ghosts(&mut self, ended: &EndedWrites) {
         self.ghosts.remove(ended);
+    }
+
+    /// Lets later writes evict the ghosts of retried writes whose attempts have ended.
+    pub fn unpin_ghosts(&mut self, has_ended: impl Fn(Dot) -> bool) {
+        self.ghosts.unpin(has_ended);
     }
 
     /// The counters of origins without a version.

@@ -34,7 +34,9 @@ pub enum RecordError {
         tag: u64,
     },
     /// The ghosts are not a list of short ids.
-    #[error("invalid ghosts: {len} bytes, expected 8 for each of at most {GHOSTS_MAX}")]
+    #[error(
+        "invalid ghosts: {len} bytes, expected 8 for each of at most {GHOSTS_MAX}, and 24 for each retried one"
+    )]
     Ghosts {
         /// Their length in bytes.
         len: usize,

@@ -40,6 +40,7 @@ struct Outline<'record> {
     covered: Covered<'record>,
     dot: Dot,
     request: RequestId,
+    repeated: bool,
     ghosts: Ghosts,
 }
 
@@ -67,13 +68,14 @@ impl<'record> Outline<'record> {
         let _attributes = fields.attributes().ok()?;
         let _value = fields.bytes().ok()?;
         let aliases = fields.list().ok()?;
-        let _repeated = fields.flag().ok()?;
+        let repeated = fields.flag().ok()?;
         let ghosts = Ghosts::from_bytes(fields.bytes().ok()?)?;
         fields.end().ok()?;
         let outline = Self {
             covered,
             dot,
             request,
+            repeated,
             ghosts,
         };
         let is_simple = is_live && (singles, versions, aliases) == (0, 1, 0);
@@ -86,7 +88,11 @@ impl<'record> Outline<'record> {
 
     fn succeeds(&self, older: &Self, has_ended: impl Fn(Dot) -> bool) -> Option<Losses> {
         let is_newer = !older.covers(self.dot) && self.covered.clone().includes(&older.covered);
-        let (mut merged, mut ghosts) = (older.ghosts, 0);
+        if older.repeated {
+            // A merge pins its id.
+            return None;
+        }
+        let (mut merged, mut ghosts) = (older.ghosts.clone(), 0);
         match self.ghosts.is_empty() && older.covered.clone().all(has_ended) {
             true => merged = Ghosts::default(),
             false => ghosts = merged.insert(older.request),

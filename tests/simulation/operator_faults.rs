@@ -19,3 +19,8 @@ fn a_directory_that_returns_after_its_origins_were_closed_erases_nothing() {
 fn a_directory_without_its_logs_erases_nothing() {
     holds(cases::returning_stores::without_their_logs);
 }
+
+#[test]
+fn the_first_attempt_of_a_retried_put_stays_deleted_on_a_busy_key() {
+    holds(cases::retries::of_a_value_on_a_busy_key);
+}

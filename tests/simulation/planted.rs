@@ -24,7 +24,11 @@ enum Shown {
 use Shown::{By, In};
 
 /// Each bug, and what shows it soonest.
-const BUGS: [(PlantedBug, Shown); 94] = [
+const BUGS: [(PlantedBug, Shown); 95] = [
+    (
+        PlantedBug::EvictRetriedGhosts,
+        In(cases::retries::of_a_value_on_a_busy_key),
+    ),
     (
         PlantedBug::KeepClocksWithoutLogs,
         In(cases::returning_stores::without_their_logs),

@@ -30,6 +30,20 @@ pub fn of_a_replaced_value(seed: u64) -> Simulation {
     })
 }
 
+/// More writes follow than a record has ghosts, and then a delete.
+pub fn of_a_value_on_a_busy_key(seed: u64) -> Simulation {
+    simulation(seed, "retries on a busy key", |cluster| async move {
+        let mut seen = retry(&cluster).await?;
+        let carts = cluster.client_of([other(&cluster)], 0).await.bucket();
+        for number in 0..2 * GHOSTS_MAX {
+            let put = carts.put("cart", format!("{number} eggs")).context(seen);
+            seen = put.await?.context;
+        }
+        carts.delete("cart", seen).await?;
+        look_again(&cluster).await
+    })
+}
+
 /// Nobody touches the value, and both attempts are kept when node 1 is back.
 pub fn of_a_kept_value(seed: u64) -> Simulation {
     simulation(seed, "retries of a kept value", |cluster| async move {
