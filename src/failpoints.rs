@@ -201,11 +201,13 @@ pub enum PlantedBug {
     KeepClocksWithoutLogs = 94,
     /// Later writes evict the id of a retried write like any other.
     EvictRetriedGhosts = 95,
+    /// The context of a read of a minority lacks the ids of its values.
+    NameNoIdAfterAWeakRead = 96,
 }
 
 impl PlantedBug {
     /// Every bug with its name.
-    pub const ALL: [(&'static str, Self); 95] = [
+    pub const ALL: [(&'static str, Self); 96] = [
         ("acknowledge-before-write", Self::AcknowledgeBeforeWrite),
         ("skip-the-overlay", Self::SkipTheOverlay),
         ("reuse-an-origin", Self::ReuseAnOrigin),
@@ -307,6 +309,7 @@ impl PlantedBug {
         ("trust-a-closed-origin", Self::TrustAClosedOrigin),
         ("keep-clocks-without-logs", Self::KeepClocksWithoutLogs),
         ("evict-retried-ghosts", Self::EvictRetriedGhosts),
+        ("name-no-id-after-a-weak-read", Self::NameNoIdAfterAWeakRead),
     ];
 
     /// The bug with this name.

@@ -442,10 +442,8 @@ impl Read {
         }
         let context = match record.history().is_empty() {
             true => Bytes::new(),
-            false if step.common.target.bucket.durability.is_synced() => {
-                step.seal(&record.context())
-            }
-            false => step.seal(&record.context_with_ids()),
+            false if step.common.may_miss_a_retry() => step.seal(&record.context_with_ids()),
+            false => step.seal(&record.context()),
         };
         let got = Got {
             values: siblings_of(record),

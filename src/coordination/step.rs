@@ -174,6 +174,15 @@ impl<C> Common<C> {
         self.quorum.reads_meet(self.target.bucket.n)
     }
 
+    /// Whether a read may show a first attempt and not its acknowledged retry: then only the id links the two.
+    pub(super) fn may_miss_a_retry(&self) -> bool {
+        let bucket = &self.target.bucket;
+        let is_minority = self.quorum.read_quorum() <= bucket.n / 2;
+        let is_partial = is_minority || self.quorum.r.is_by_zone() || self.seats.uses_fallbacks();
+        !bucket.durability.is_synced()
+            || is_partial && !failpoints::is_planted(PlantedBug::NameNoIdAfterAWeakRead)
+    }
+
     /// The error of an operation that is past its deadline.
     pub(super) fn timed_out(&self, tally: Tally, now: Moment) -> RequestError {
         let waited = now.since(self.started).as_millis();

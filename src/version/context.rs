@@ -36,7 +36,7 @@ pub struct Context {
     pub stamp: Stamp,
     /// Ids that a write with this context adds to the ghosts, beside those of the versions it replaces:
     /// the ghosts that the client has seen, and the ids of retried writes among the dots. After a read of a
-    /// buffered bucket, those of the other values, too.
+    /// buffered bucket or of too few owners, those of the other values, too.
     pub ghosts: Ghosts,
 }
 

@@ -150,7 +150,7 @@ impl Record {
         }
     }
 
-    /// The context for a read of versions that no disk may have yet. It has the ids of all of them: if they are lost,
+    /// The context for a read of versions that no disk may have yet, or of too few owners. It has the ids of all of them:
     /// nothing else links their dots to a retry.
     pub fn context_with_ids(&self) -> Context {
         let mut context = self.context();

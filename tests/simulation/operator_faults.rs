@@ -24,3 +24,8 @@ fn a_directory_without_its_logs_erases_nothing() {
 fn the_first_attempt_of_a_retried_put_stays_deleted_on_a_busy_key() {
     holds(cases::retries::of_a_value_on_a_busy_key);
 }
+
+#[test]
+fn a_delete_with_the_context_of_a_minority_covers_the_retry() {
+    holds(cases::retries::of_a_value_that_a_minority_has_shown);
+}

@@ -24,7 +24,11 @@ enum Shown {
 use Shown::{By, In};
 
 /// Each bug, and what shows it soonest.
-const BUGS: [(PlantedBug, Shown); 95] = [
+const BUGS: [(PlantedBug, Shown); 96] = [
+    (
+        PlantedBug::NameNoIdAfterAWeakRead,
+        In(cases::retries::of_a_value_that_a_minority_has_shown),
+    ),
     (
         PlantedBug::EvictRetriedGhosts,
         In(cases::retries::of_a_value_on_a_busy_key),

@@ -44,6 +44,25 @@ pub fn of_a_value_on_a_busy_key(seed: u64) -> Simulation {
     })
 }
 
+/// The first attempt is read at node 1 alone, and deleted on the other side with that context.
+pub fn of_a_value_that_a_minority_has_shown(seed: u64) -> Simulation {
+    simulation(
+        seed,
+        "retries of a value that a minority has shown",
+        |cluster| async move {
+            retry(&cluster).await?;
+            let alone = cluster.client_of([1], 0).await.bucket();
+            let seen = alone.get("cart").r(1).await?.context;
+            let carts = cluster.client_of([other(&cluster)], 0).await.bucket();
+            carts.delete("cart", seen).await?;
+            if !carts.get("cart").await?.is_absent() {
+                cluster.fail("the deleted value is shown");
+            }
+            look_again(&cluster).await
+        },
+    )
+}
+
 /// Nobody touches the value, and both attempts are kept when node 1 is back.
 pub fn of_a_kept_value(seed: u64) -> Simulation {
     simulation(seed, "retries of a kept value", |cluster| async move {
