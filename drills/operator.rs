@@ -73,7 +73,7 @@ pub async fn commit_until(cluster: &Cluster, wanted: View, changes: &[Change]) -
             for change in changes {
                 change.stage(&client).await?;
             }
-            client.commit_layout().await?;
+            client.force_layout().await?;
         }
         ensure(view >= wanted, format!("node {node} is at {view:?}"))
     })

@@ -1,7 +1,7 @@
 //! How far a run is: its clients work, then all is healed and settles, then everything is looked
 //! at.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
 use crate::trace::now;
@@ -22,6 +22,8 @@ pub struct Progress {
     has_hints: Cell<bool>,
     /// Whether every key was read for the first time since all is healed, and nobody has looked yet.
     first_reads: Cell<bool>,
+    /// The nodes that clients have asked to crash.
+    pub crashes: RefCell<Vec<u64>>,
 }
 
 impl Progress {
@@ -32,6 +34,7 @@ impl Progress {
             healed_at: Cell::new(None),
             has_hints: Cell::new(false),
             first_reads: Cell::new(false),
+            crashes: RefCell::default(),
         }
     }
 

@@ -203,11 +203,13 @@ pub enum PlantedBug {
     EvictRetriedGhosts = 95,
     /// The context of a read of a minority lacks the ids of its values.
     NameNoIdAfterAWeakRead = 96,
+    /// A change goes on although its new owners were removed before they had copied.
+    SettleOnTheLost = 97,
 }
 
 impl PlantedBug {
     /// Every bug with its name.
-    pub const ALL: [(&'static str, Self); 96] = [
+    pub const ALL: [(&'static str, Self); 97] = [
         ("acknowledge-before-write", Self::AcknowledgeBeforeWrite),
         ("skip-the-overlay", Self::SkipTheOverlay),
         ("reuse-an-origin", Self::ReuseAnOrigin),
@@ -310,6 +312,7 @@ impl PlantedBug {
         ("keep-clocks-without-logs", Self::KeepClocksWithoutLogs),
         ("evict-retried-ghosts", Self::EvictRetriedGhosts),
         ("name-no-id-after-a-weak-read", Self::NameNoIdAfterAWeakRead),
+        ("settle-on-the-lost", Self::SettleOnTheLost),
     ];
 
     /// The bug with this name.

@@ -15,6 +15,7 @@ use super::layout::refused;
 use super::{LayoutAdmin, flatten};
 use crate::bridge::CallError;
 use crate::cluster::{Follow, FollowChosen, Proposer, VOTE_TIMEOUT};
+use cartwheel::message::client::LayoutCommit;
 
 /// The refusal of a commit whose members have agreed on another epoch, which may have some that are lost.
 fn overtaken(epoch: &Epoch, lost: &[NodeId]) -> RequestError {
@@ -44,11 +45,18 @@ const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl LayoutAdmin {
     /// Starts the next layout: with the members that operators have admitted, or without members that are lost for good.
-    pub(super) async fn commit(self, lost: Vec<NodeId>) -> Result<PlannedLayout, RequestError> {
+    pub(super) async fn commit(self, commit: LayoutCommit) -> Result<PlannedLayout, RequestError> {
+        let LayoutCommit {
+            without: lost,
+            force,
+        } = commit;
         let (ring, next) = match lost.is_empty() {
             true => self.plan().await?,
             false => self.plan_without(&lost).await?,
         };
+        if !force && lost.is_empty() {
+            self.check_ready(&mut ring.describe_plan(&next)).await?;
+        }
         let moved = ring.describe_plan(&next).moved;
         let by = (self.node, self.clock.wall());
         let next = next.committed(&ring.layout().state().epoch, moved, by);
@@ -71,7 +79,7 @@ impl LayoutAdmin {
         next: &Epoch,
         timeout: Duration,
     ) -> Result<Epoch, RequestError> {
-        let epoch = match ring.is_in_epoch(self.node) {
+        let epoch = match ring.may_propose(self.node, next) {
             true => self.clone().propose(next.clone(), timeout).await?,
             false => self.propose_through_a_member(ring, next).await?,
         };
@@ -134,6 +142,11 @@ impl LayoutAdmin {
     ) -> Result<Epoch, RequestError> {
         let gossip = self.members.current();
         let members = ring.layout().state().epoch.members.iter();
+        let new = next
+            .members
+            .iter()
+            .filter(|new| !ring.is_in_epoch(new.node));
+        let members = members.chain(new.filter(|new| ring.may_propose(new.node, next)));
         let is_lost = |node| next.lineage.has_lost(node) || gossip.list().is_lost(node);
         for member in members.filter(|member| !is_lost(member.node)) {
             let epoch = next.clone();

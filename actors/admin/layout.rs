@@ -1,6 +1,7 @@
 //! Requests for members and layout, from operators and nodes.
 
-use std::sync::Arc;
+use std::future::ready;
+use std::sync::{Arc, Weak};
 
 use actix::Addr;
 use cartwheel::layout::Epoch;
@@ -23,6 +24,9 @@ use crate::bridge::{Peers, Router};
 use crate::cluster::{ClusterClock, Follow, Members, RingActor, VOTE_TIMEOUT};
 use crate::runtime::{Clock, EntropySource, RangeReader, Snapshot};
 use crate::shard::ShardDispatcher;
+use cartwheel::message::client::LayoutCancel;
+use cartwheel::message::layout::ReadinessQuery;
+use cartwheel::store::ReplicaStore;
 
 /// Handles requests for members and layout.
 #[derive(Clone)]
@@ -43,6 +47,8 @@ pub struct LayoutAdmin {
     pub shards: Arc<ShardDispatcher>,
     /// Reads a sample of them.
     pub ranges: Addr<RangeReader>,
+    /// Tells the disk usage. The handlers outlive the store at the end of the node.
+    pub store: Weak<dyn ReplicaStore>,
     /// Time.
     pub clock: Arc<dyn Clock>,
     /// The time of the cluster, by which a removal expires.
@@ -59,9 +65,13 @@ impl LayoutAdmin {
             admin.clone().cluster_or_remove(change, wait)
         });
         let admin = self.clone();
-        router.route(move |_: LayoutPlan| admin.clone().describe_plan());
+        router.route(move |LayoutPlan { force }| admin.clone().describe_plan(force));
         let admin = self.clone();
-        router.route(move |LayoutCommit { without }| admin.clone().commit(without));
+        router.route(move |_: LayoutCancel| admin.clone().cancel());
+        let admin = self.clone();
+        router.route(move |_: ReadinessQuery| ready(Ok(admin.readiness())));
+        let admin = self.clone();
+        router.route(move |commit: LayoutCommit| admin.clone().commit(commit));
         let admin = self.clone();
         router.route_within(move |LayoutStage { change }, wait| {
             admin.clone().stage_or_remove(change, wait)
@@ -99,12 +109,14 @@ impl LayoutAdmin {
         exchanged.map_err(|_| RequestError::Restarted { node: self.node })
     }
 
-    async fn describe_plan(self) -> Result<PlannedLayout, RequestError> {
+    async fn describe_plan(self, force: bool) -> Result<PlannedLayout, RequestError> {
         let (ring, next) = self.plan().await?;
-        Ok(PlannedLayout {
-            partition_bytes: partition_bytes(&self.shards, &self.ranges).await,
-            ..ring.describe_plan(&next)
-        })
+        let mut plan = ring.describe_plan(&next);
+        if !force {
+            self.check_ready(&mut plan).await?;
+        }
+        plan.partition_bytes = partition_bytes(&self.shards, &self.ranges).await;
+        Ok(plan)
     }
 
     pub(super) async fn presence(&self, node: NodeId) -> Presence {

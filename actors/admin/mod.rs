@@ -1,12 +1,14 @@
 //! Requests for the node itself: status, counters, buckets, ring, lists of keys.
 
 mod buckets;
+mod cancel;
 mod commit;
 mod counters;
 mod founding;
 mod layout;
 mod list;
 mod partition_size;
+mod readiness;
 mod removal;
 mod ring;
 mod status;

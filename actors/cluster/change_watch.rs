@@ -11,13 +11,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, Addr, Context, Supervised};
-use cartwheel::layout::{LayoutState, Turn, View};
+use cartwheel::layout::{LayoutState, Phase, Turn, View};
 use cartwheel::membership::Gossip;
 use cartwheel::merkle::Takeover;
 use cartwheel::message::layout::LayoutPull;
 use cartwheel::node::NodeId;
-use cartwheel::ring::{Progress, Reports, Ring};
+use cartwheel::ring::{ChangeVote, Progress, Reports, Ring};
 
+use super::change_votes::CastVote;
 use super::gossip::Report;
 use super::members::Members;
 use super::ring::{Follow, RingActor};
@@ -64,13 +65,32 @@ impl Supervised for ChangeWatch {}
 
 impl ChangeWatchParts {
     async fn watch_always(self) {
+        let mut confirmed = 0;
         loop {
-            self.report();
+            confirmed = self.confirm(confirmed).await.unwrap_or(confirmed);
+            self.report(confirmed);
             match self.next().await {
                 Some(state) => self.follow(state).await,
                 None => tokio::time::sleep(self.round).await,
             }
         }
+    }
+
+    /// Confirms the open change once its new owners are ready. Returns its epoch if that is news.
+    async fn confirm(&self, confirmed: u64) -> Option<u64> {
+        let ring = self.ring.current();
+        let View { epoch, phase } = ring.layout().view();
+        if phase != Phase::Copying || confirmed == epoch {
+            return None;
+        }
+        let reports = Reports::of(&self.members.current(), self.clock.now());
+        let is_new = ring.may_confirm(self.node, &reports.within(ring.layout().lineage()));
+        let vote = ChangeVote {
+            epoch,
+            cancels: false,
+        };
+        let voted = self.ring_actor.send(CastVote { vote, is_new }).await;
+        matches!(voted, Ok(Ok(Some(_)))).then_some(epoch)
     }
 
     /// The layout that this node has to follow next.
@@ -139,7 +159,7 @@ impl ChangeWatchParts {
     }
 
     /// Publishes what this node has saved and copied.
-    fn report(&self) {
+    fn report(&self, confirmed: u64) {
         let ring = self.ring.current();
         let view = ring.layout().view();
         let gossip = self.members.current();
@@ -152,6 +172,7 @@ impl ChangeWatchParts {
         let progress = Progress {
             view,
             copied,
+            confirmed,
             handed_on: *self.handed_on.lock(),
             lineage: ring.layout().lineage().id(),
             buckets: ring.layout().state().epoch.turn().buckets,

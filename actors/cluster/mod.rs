@@ -1,6 +1,7 @@
 //! State shared by the nodes of a cluster: ring, buckets, members, time.
 
 mod bucket_sync;
+mod change_votes;
 mod change_watch;
 mod clock_watch;
 mod cluster_clock;

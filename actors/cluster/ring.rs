@@ -13,7 +13,7 @@ use cartwheel::membership::MemberList;
 use cartwheel::merkle::{Completeness, StoreMark};
 use cartwheel::message::client::RequestError;
 use cartwheel::node::{NodeId, ShardId};
-use cartwheel::ring::Ring;
+use cartwheel::ring::{ChangeVote, Ring};
 use cartwheel::store::{
     Batch, Completion, Durability, Family, ReplicaStore, StoreError, Submission, Ticket,
 };
@@ -34,6 +34,7 @@ pub struct RingActor {
     pub(super) store: Arc<dyn ReplicaStore>,
     pub(super) completeness: Arc<Board<Completeness>>,
     pub(super) vote: EpochVote,
+    pub(super) change_vote: ChangeVote,
     /// The newest layout that was given to the disk.
     saving: Option<LayoutState>,
     waiting: BTreeMap<Ticket, oneshot::Sender<Result<(), StoreError>>>,
@@ -57,6 +58,7 @@ impl RingActor {
             store,
             completeness,
             vote: EpochVote::default(),
+            change_vote: ChangeVote::default(),
             saving: None,
             waiting: BTreeMap::new(),
             next_ticket: 1,
@@ -68,6 +70,13 @@ impl RingActor {
 
     fn remember(&mut self) -> Result<(), StoreError> {
         (self.vote, self.saving) = (self.stored_vote()?, None);
+        let vote = read_metadata(
+            &*self.store,
+            ChangeVote::KEY,
+            "vote on a change",
+            ChangeVote::parse,
+        )?;
+        self.change_vote = vote.unwrap_or_default();
         if let Some(state) = self.stored_layout()? {
             let ring = self.ring.current().with_layout(Layout::new(state));
             self.ring.replace(ring);
@@ -169,6 +178,15 @@ impl Handler<Follow> for RingActor {
                     "this node has gone on without others, and they with epoch {epoch}: the two sides stay apart, so commit on the side that you want to change"
                 ),
             };
+            return Box::pin(wrap_future(async {
+                Err(RequestError::LayoutRefused { cause })
+            }));
+        }
+        if self.change_vote.refuses_buckets_of(&state, &known) {
+            let cause = format!(
+                "the change to epoch {} is being cancelled: try again",
+                state.epoch.number
+            );
             return Box::pin(wrap_future(async {
                 Err(RequestError::LayoutRefused { cause })
             }));

@@ -29,6 +29,7 @@ type Voted<T> = Result<T, Refused>;
 impl RingActor {
     /// Adds the handlers of requests for votes.
     pub fn routes(node: NodeId, actor: &actix::Addr<Self>, router: &mut Router) {
+        super::change_votes::routes(node, actor, router);
         let own = actor.clone();
         router.route(move |prepare: LayoutPrepare| {
             let voted = own.send(Prepare(prepare));

@@ -106,6 +106,7 @@ impl Routes<'_> {
     fn layouts(&self) -> LayoutAdmin {
         LayoutAdmin {
             deciding: Arc::default(),
+            store: Arc::downgrade(&self.options.runtime.store),
             cluster_clock: self.cluster_clock.clone(),
             node: self.identity.node,
             ring: self.shards.ring.clone(),

@@ -70,9 +70,13 @@ enum Action {
     /// Show what nodes copy in the open change, how fast, and what each waits for
     Transfers,
     /// Show the shares of the members before and after a commit
-    Plan,
+    Plan(Force),
     /// Start to move the data
     Commit(Commit),
+    /// Take the open change back: the old owners keep the data, and staged changes are dropped
+    ///
+    /// It needs half of the old members, and none of the new ones. Once the new owners have copied all data, it is too late.
+    Cancel,
 }
 
 #[derive(Debug, Args)]
@@ -92,7 +96,16 @@ struct Remove {
 }
 
 #[derive(Debug, Args)]
+struct Force {
+    /// Give partitions to nodes that are down, that peers can't connect to, or that lack the disk space
+    #[arg(long)]
+    force: bool,
+}
+
+#[derive(Debug, Args)]
 struct Commit {
+    #[command(flatten)]
+    force: Force,
     /// Wait until the data has moved, and nodes that leave may be stopped
     #[arg(long)]
     wait: bool,
@@ -192,23 +205,35 @@ impl Cluster {
                     })?)
                 }
                 Action::Transfers => show_transfers(target, format).await,
-                Action::Plan => {
-                    let plan = client.plan_layout().await?;
+                Action::Plan(Force { force }) => {
+                    let plan = if force {
+                        client.plan_forced_layout().await?
+                    } else {
+                        client.plan_layout().await?
+                    };
                     Ok(output::show(format, &plan, plan_as_text)?)
                 }
-                Action::Commit(Commit { wait, without }) => {
-                    let plan = match without.is_empty() {
-                        true => client.commit_layout().await?,
-                        false => client.commit_layout_without(without).await?,
-                    };
-                    output::show(format, &plan, plan_as_text)?;
-                    match wait {
-                        true => settled(&client, plan.epoch).await,
-                        false => Ok(()),
-                    }
-                }
+                Action::Commit(commit) => commit.run(&client, format).await,
+                Action::Cancel => show(client.cancel_layout().await?).await,
             }
         })
+    }
+}
+
+impl Commit {
+    async fn run(self, client: &Client, format: Option<Format>) -> Result<(), Failure> {
+        let plan = if !self.without.is_empty() {
+            client.commit_layout_without(self.without).await?
+        } else if self.force.force {
+            client.force_layout().await?
+        } else {
+            client.commit_layout().await?
+        };
+        output::show(format, &plan, plan_as_text)?;
+        if self.wait {
+            settled(client, plan.epoch).await?;
+        }
+        Ok(())
     }
 }
 

@@ -38,6 +38,7 @@ fn event(event: &MemberEvent) -> String {
         MemberEvent::Joined { node } => format!("{node} joined"),
         MemberEvent::Left { node } => format!("{node} left"),
         MemberEvent::Lost { node } => format!("{node} was declared lost"),
+        MemberEvent::Cancelled { epoch } => format!("epoch {epoch} was cancelled"),
         MemberEvent::Capacity { node, capacity } => format!("{node} has capacity {capacity}"),
         MemberEvent::Zone { node, zone } => format!("{node} is in zone \"{zone}\""),
     }

@@ -7,9 +7,9 @@ use cartwheel::layout::EpochRecord;
 use cartwheel::message::Message;
 use cartwheel::message::client::{
     BucketCreate, BucketList, Cluster, ClusterDescription, Counters, CountersDescription, Hints,
-    HintsDescription, LayoutCommit, LayoutHistory, LayoutPlan, LayoutStage, MemberChange,
-    PlannedLayout, Repair, RepairChange, RepairDescription, Ring, RingDescription, StagedChange,
-    Status, StatusDescription, Transfers, TransfersDescription,
+    HintsDescription, LayoutCancel, LayoutCommit, LayoutHistory, LayoutPlan, LayoutStage,
+    MemberChange, PlannedLayout, Repair, RepairChange, RepairDescription, Ring, RingDescription,
+    StagedChange, Status, StatusDescription, Transfers, TransfersDescription,
 };
 use cartwheel::node::NodeId;
 use cartwheel::version::RequestId;
@@ -125,10 +125,30 @@ impl Client {
     /// Returns what the next layout would change.
     pub async fn plan_layout(&self) -> Result<PlannedLayout, Error> {
         let time = self.0.time(None);
-        self.0.exchange().ask(&LayoutPlan, Effect::Read, time).await
+        let plan = LayoutPlan { force: false };
+        self.0.exchange().ask(&plan, Effect::Read, time).await
     }
 
-    /// Starts the next layout: the nodes move the data in the background.
+    /// Returns what [`force_layout`](Self::force_layout) would change.
+    pub async fn plan_forced_layout(&self) -> Result<PlannedLayout, Error> {
+        let (plan, time) = (LayoutPlan { force: true }, self.0.time(None));
+        self.0.exchange().ask(&plan, Effect::Read, time).await
+    }
+
+    /// Starts the next layout, although a node that gains partitions may be down, unreachable or short of disk space.
+    pub async fn force_layout(&self) -> Result<PlannedLayout, Error> {
+        let (without, force) = (Vec::new(), true);
+        self.ask(&LayoutCommit { without, force }).await
+    }
+
+    /// Cancels the open change of the layout: the old owners keep the data. It is refused once reads may have turned to the
+    /// new owners, and while fewer than half of the old members reply.
+    pub async fn cancel_layout(&self) -> Result<ClusterDescription, Error> {
+        self.ask(&LayoutCancel).await
+    }
+
+    /// Starts the next layout: the nodes move the data in the background. It is refused if a node that gains partitions is
+    /// down, unreachable for a peer, or short of disk space.
     pub async fn commit_layout(&self) -> Result<PlannedLayout, Error> {
         let time = self.0.time(None);
         let exchange = self.0.exchange();
@@ -141,7 +161,10 @@ impl Client {
     pub async fn commit_layout_without(&self, lost: Vec<NodeId>) -> Result<PlannedLayout, Error> {
         let time = self.0.time(None);
         let exchange = self.0.exchange();
-        let commit = LayoutCommit { without: lost };
+        let commit = LayoutCommit {
+            without: lost,
+            force: false,
+        };
         exchange.ask(&commit, Effect::Write, time).await
     }
 

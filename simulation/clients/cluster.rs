@@ -176,6 +176,11 @@ impl Cluster {
         self.sleep(time.saturating_sub(now())).await;
     }
 
+    /// These nodes lose power in the next step, as by [`Fault::Crash`](crate::Fault::Crash), until all is healed.
+    pub fn crash(&self, nodes: &[u64]) {
+        self.progress.crashes.borrow_mut().extend(nodes);
+    }
+
     /// Notes in the trace what happened.
     pub fn note(&self, what: &str) {
         self.trace.note(now(), &format!("{}: {what}", self.name));

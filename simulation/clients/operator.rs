@@ -78,14 +78,14 @@ async fn change(
         Ok((node, state)) => client.cluster(Some(MemberChange { node, state })).await?,
         Err(change) => client.stage_layout(change).await?,
     };
-    let epoch = client.commit_layout().await?.epoch;
+    let epoch = client.force_layout().await?.epoch;
     cluster.happened(kind);
     Ok((text, epoch))
 }
 
 async fn commit(client: &Client, change: MemberChange) -> Result<u64, Error> {
     client.cluster(Some(change)).await?;
-    Ok(client.commit_layout().await?.epoch)
+    Ok(client.force_layout().await?.epoch)
 }
 
 /// Lets a node join or leave, through whichever node can, and returns the ring once that is settled on all nodes.

@@ -55,6 +55,10 @@ impl Saboteur {
         }
         self.end_twins(sim);
         self.begin_anew(sim);
+        let crashes = self.progress.crashes.take();
+        if !crashes.is_empty() {
+            self.make(sim, &Fault::Crash(crashes));
+        }
         let due = self.planned.partition_point(|(at, _)| *at <= now);
         for (_, fault) in self.planned.drain(..due).collect::<Vec<_>>() {
             self.make(sim, &fault);

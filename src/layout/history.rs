@@ -43,6 +43,11 @@ pub enum MemberEvent {
         /// The node.
         node: NodeId,
     },
+    /// The change to an epoch was cancelled, and the members before it own the data again.
+    Cancelled {
+        /// The cancelled epoch.
+        epoch: u64,
+    },
     /// It got another capacity.
     Capacity {
         /// The node.

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::layout::agreement::Ballot;
 use crate::layout::{Epoch, LayoutState, Turn};
 use crate::node::NodeId;
+use crate::store::DiskUsage;
 use crate::time::WallTime;
 
 /// Requests the newest layout that a node has saved.
@@ -66,4 +67,24 @@ pub struct LayoutAccept {
     pub epoch: Epoch,
     /// The ballot.
     pub ballot: Ballot,
+}
+
+/// Asks an old member to cancel a change. It replies with its layout, or with nothing if it has confirmed the change.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CancelVote {
+    /// The epoch that the change leads to.
+    pub epoch: u64,
+}
+
+/// Requests what a commit has to know of a node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReadinessQuery;
+
+/// The reply to [`ReadinessQuery`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Readiness {
+    /// The peers to which the node has a link that is up.
+    pub connected: Vec<NodeId>,
+    /// Its disk, if it has one.
+    pub disk: Option<DiskUsage>,
 }

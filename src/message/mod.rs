@@ -37,14 +37,17 @@ pub trait Message: Serialize + DeserializeOwned {
 use client::{
     BucketCreate, BucketDescription, BucketList, Cluster, ClusterDescription, Counters,
     CountersDescription, Delete, DeleteBatch, Deleted, Founding, FoundingDescription, Get,
-    GetBatch, Got, Hints, HintsDescription, LayoutCommit, LayoutHistory, LayoutPlan, LayoutStage,
-    List, Listed, Locate, Located, Outcomes, PlannedLayout, Put, PutBatch, PutDone, Repair,
-    RepairDescription, Ring, RingDescription, Status, StatusDescription, Tombstone,
+    GetBatch, Got, Hints, HintsDescription, LayoutCancel, LayoutCommit, LayoutHistory, LayoutPlan,
+    LayoutStage, List, Listed, Locate, Located, Outcomes, PlannedLayout, Put, PutBatch, PutDone,
+    Repair, RepairDescription, Ring, RingDescription, Status, StatusDescription, Tombstone,
     TombstoneDescription, Transfers, TransfersDescription,
 };
 use clock::{ClockQuery, ClockReading};
 use hello::{Hello, Welcome};
-use layout::{LayoutAccept, LayoutPrepare, LayoutPropose, LayoutPull, LayoutPush, LayoutRemove};
+use layout::{
+    CancelVote, LayoutAccept, LayoutPrepare, LayoutPropose, LayoutPull, LayoutPush, LayoutRemove,
+    Readiness, ReadinessQuery,
+};
 use membership::{MembersPull, MembersPulled, MembersPush};
 use replica::{
     Forward, Forwarded, HintPull, HintsPulled, ReplicaGet, ReplicaGot, ReplicaList, ReplicaListed,

@@ -35,6 +35,7 @@ macro_rules! with_messages {
             45 Transfers => TransfersDescription: Client Cold Read;
             46 Tombstone => TombstoneDescription: Client Cold Read;
             47 Founding => FoundingDescription: Client Cold Read;
+            48 LayoutCancel => ClusterDescription: Client Cold Write;
             64 ReplicaPut => ReplicaStored: Node Hot Write;
             65 ReplicaGet => ReplicaGot: Node Hot Read;
             66 Forward => Forwarded: Node Hot Write;
@@ -53,6 +54,8 @@ macro_rules! with_messages {
             89 LayoutPropose => Epoch: Node Cold Write;
             90 LayoutPush => (): Node Cold Write;
             91 LayoutRemove => ClusterDescription: Node Cold Write;
+            92 CancelVote => Option<LayoutState>: Node Cold Write;
+            93 ReadinessQuery => Readiness: Node Cold Read;
         }
     };
 }

@@ -59,7 +59,12 @@ impl Reports {
 
     fn has_copied(&self, node: NodeId, epoch: u64) -> bool {
         let progress = self.progress.get(&node);
-        self.lost.contains(&node) || progress.is_some_and(|progress| progress.copied >= epoch)
+        progress.is_some_and(|progress| progress.copied >= epoch)
+    }
+
+    fn has_confirmed(&self, node: NodeId, epoch: u64) -> bool {
+        let progress = self.progress.get(&node);
+        progress.is_some_and(|progress| progress.confirmed >= epoch)
     }
 }
 
@@ -109,7 +114,7 @@ impl Ring {
             Phase::Announced => self.gaining().filter(is_behind).collect(),
             // Safe without those that are away: the next phase does not count what they do.
             Phase::WritingBoth | Phase::ReadingNew => self.up(reports).filter(is_behind).collect(),
-            Phase::Copying => self.copying(view, reports).collect(),
+            Phase::Copying => self.unconfirmed(reports),
             Phase::Closing => self.unclosed(view, reports).collect(),
             Phase::Settled => BTreeSet::new(),
         }
@@ -128,10 +133,54 @@ impl Ring {
         members.filter(|node| !reports.away.contains(node))
     }
 
-    fn copying(&self, view: View, reports: &Reports) -> impl Iterator<Item = NodeId> {
-        let waits = !failpoints::is_planted(PlantedBug::ReadBeforeTheCopy);
-        self.gaining()
-            .filter(move |node| waits && !reports.has_copied(*node, view.epoch))
+    /// Whether a node is an old member, and the new owners are ready for reads: then it confirms the change.
+    pub fn may_confirm(&self, node: NodeId, reports: &Reports) -> bool {
+        let voters = self.change_voters(|node| reports.lost.contains(&node));
+        let is_copying = self.layout.view().phase == Phase::Copying;
+        is_copying && voters.contains(&node) && self.unready(reports).is_empty()
+    }
+
+    /// The new owners that are not ready, or else the old members whose votes are missing.
+    fn unconfirmed(&self, reports: &Reports) -> BTreeSet<NodeId> {
+        let mut voters = self.change_voters(|node| reports.lost.contains(&node));
+        let (all, epoch) = (voters.len(), self.layout.view().epoch);
+        voters.retain(|node| !reports.has_confirmed(*node, epoch));
+        if 2 * voters.len() < all {
+            return BTreeSet::new();
+        }
+        let unready = self.unready(reports);
+        if unready.is_empty() { voters } else { unready }
+    }
+
+    /// The new owners that have not copied, and those without which a slice would have no quorum.
+    fn unready(&self, reports: &Reports) -> BTreeSet<NodeId> {
+        if failpoints::is_planted(PlantedBug::ReadBeforeTheCopy) {
+            return BTreeSet::new();
+        }
+        let epoch = self.layout.view().epoch;
+        let copies =
+            |node: &NodeId| !reports.lost.contains(node) && !reports.has_copied(*node, epoch);
+        let is_reversible = self.is_reversible();
+        let moves = self.moves().filter(|_| is_reversible);
+        let missing = moves.flat_map(|moved| self.missing_quorum(&moved, reports));
+        self.gaining().filter(copies).chain(missing).collect()
+    }
+
+    /// The new owners of a slice that are lost or down, if one of them gains it, and the others are too few to take writes,
+    /// or may lack an earlier one.
+    fn missing_quorum(&self, moved: &Move, reports: &Reports) -> Vec<NodeId> {
+        let is_missing = |node: &NodeId| reports.lost.contains(node) || reports.away.contains(node);
+        let missing: Vec<NodeId> = moved.to.iter().copied().filter(is_missing).collect();
+        let (n, w) = (moved.to.len(), self.least_w(moved.slice, &moved.to));
+        let has_all = missing.len() < w || moved.gaining().any(|node| !is_missing(&node));
+        let has_quorum = n - missing.len() >= w.min(n) && has_all;
+        // Then no cancellation would help.
+        let is_no_better = moved.gaining().all(|node| !is_missing(&node))
+            || moved.from.iter().all(|node| reports.lost.contains(node));
+        if has_quorum || is_no_better || failpoints::is_planted(PlantedBug::SettleOnTheLost) {
+            return Vec::new();
+        }
+        missing
     }
 
     /// The old owners that still count for a read, where they are a quorum. Reads don't ask those that were lost before.
@@ -198,6 +247,7 @@ mod tests {
         let progress = Progress {
             view,
             copied,
+            confirmed: 0,
             handed_on: 0,
             lineage: 0,
             buckets: 0,
@@ -228,9 +278,26 @@ mod tests {
     }
 
     #[test]
-    fn reads_turn_to_the_new_owners_once_these_have_copied() {
-        assert_eq!(next(Phase::Copying, &[1, 2, 3, 4], 1), None);
-        assert_eq!(next(Phase::Copying, &[4], 2), Some(Phase::ReadingNew));
+    fn reads_turn_to_the_new_owners_once_most_old_members_have_seen_them_copy() {
+        let ring = ring(Phase::Copying);
+        assert!(!ring.may_confirm(NodeId(1), &reports(Phase::Copying, &[1, 2, 3, 4], 1)));
+        let mut reports = reports(Phase::Copying, &[1, 2, 3, 4], 2);
+        assert!(ring.may_confirm(NodeId(1), &reports) && !ring.may_confirm(NodeId(4), &reports));
+        for node in [4, 1, 2].map(NodeId) {
+            assert_eq!(ring.next_phase(&reports), None);
+            reports.progress.get_mut(&node).unwrap().confirmed = 2;
+        }
+        assert_eq!(ring.next_phase(&reports), Some(Phase::ReadingNew));
+    }
+
+    #[test]
+    fn a_change_goes_on_without_lost_new_owners_only_while_the_others_are_a_quorum() {
+        let (ring, mut reports) = (ring(Phase::Copying), reports(Phase::Copying, &[1, 2, 3], 2));
+        reports.lost.insert(NodeId(4));
+        assert!(ring.may_confirm(NodeId(1), &reports));
+        reports.away.insert(NodeId(3));
+        assert!(!ring.may_confirm(NodeId(1), &reports));
+        assert_eq!(ring.awaited(&reports), BTreeSet::from([3, 4].map(NodeId)));
     }
 
     /// An operator might remove a node that is named in vain.
@@ -311,7 +378,6 @@ mod tests {
         let open = [
             (Phase::Announced, 4, &[][..]),
             (Phase::WritingBoth, 1, &[2, 3, 4]),
-            (Phase::Copying, 4, &[1, 2, 3]),
             (Phase::ReadingNew, 1, &[2, 3, 4]),
             (Phase::Closing, 1, &[2]),
         ];

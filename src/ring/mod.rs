@@ -2,11 +2,13 @@
 //!
 //! A snapshot is immutable and shared: a request keeps the one it started with.
 
+mod cancel;
 mod change;
 mod departures;
 mod new_bucket;
 mod plan;
 mod progress;
+mod readiness;
 mod removal;
 mod removal_checker;
 mod staging;
@@ -26,10 +28,12 @@ use crate::node::{NodeId, ShardId};
 use crate::quorum::{Quorum, QuorumKind, Zones};
 use crate::store::{SliceId, StoredKey};
 
+pub use cancel::{CancelError, ChangeVote};
 pub use change::{Move, Reports};
 pub use new_bucket::NewBucket;
 pub use plan::PlanError;
 pub use progress::Progress;
+pub use readiness::{ReadinessError, check_readiness};
 pub use removal::RemovalError;
 pub use staging::StageError;
 pub use survivors::SurvivorsError;

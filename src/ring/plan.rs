@@ -14,7 +14,9 @@ use crate::node::NodeId;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PlanError {
     /// One change is open at a time.
-    #[error("the change to epoch {epoch} is still under way ({phase}): wait until it is settled")]
+    #[error(
+        "the change to epoch {epoch} is still under way ({phase}): wait until it is settled, or take it back with `cluster cancel`"
+    )]
     Open {
         /// The epoch of the open change.
         epoch: u64,
@@ -246,6 +248,7 @@ fn share(shares: &mut BTreeMap<NodeId, MemberShare>, node: NodeId) -> &mut Membe
         before: 0,
         after: 0,
         gained: 0,
+        disk: None,
     })
 }
 

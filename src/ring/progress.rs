@@ -11,6 +11,8 @@ pub struct Progress {
     pub view: View,
     /// The newest epoch whose new slices it has copied.
     pub copied: u64,
+    /// The newest epoch that it has confirmed as an old member: it can't cancel that change any more.
+    pub confirmed: u64,
     /// The newest settled epoch in which it has handed on all records of slices that it does not own.
     pub handed_on: u64,
     /// The lineage of its layout.

@@ -154,7 +154,7 @@ impl Ring {
     }
 
     /// All members as the current epoch has them. Those that were removed stay so.
-    fn cleared(&self, list: &MemberList) -> Vec<Member> {
+    pub(super) fn cleared(&self, list: &MemberList) -> Vec<Member> {
         let members = list.iter().filter(|member| !list.is_lost(member.node));
         let cleared = members.filter_map(|member| {
             let mut cleared = member.next_command();

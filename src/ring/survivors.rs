@@ -40,7 +40,9 @@ pub enum SurvivorsError {
         members: usize,
     },
     /// Nobody would be left.
-    #[error("no member would be left: name only those that are lost")]
+    #[error(
+        "no member would be left: name only those that are lost, or `cluster join` the nodes that are to take their place"
+    )]
     NobodyLeft,
     /// This node or others are in the middle of a change.
     #[error(transparent)]
@@ -89,7 +91,8 @@ impl Ring {
         let (left, members) = (left.count(), members.len());
         let up = left.saturating_sub(down.len());
         match left {
-            0 => Err(SurvivorsError::NobodyLeft),
+            0 if list.active().next().is_none() => Err(SurvivorsError::NobodyLeft),
+            0 => Ok(()),
             // All that are left have to agree, or a majority of all: neither can.
             _ if !down.is_empty() && up <= members / 2 => {
                 let down = down.to_vec();
@@ -100,18 +103,31 @@ impl Ring {
         }
     }
 
-    /// The members that decide on the next epoch. Where it begins a lineage, all that it has not lost have to agree.
+    /// The members that decide on the next epoch. Where it begins a lineage, all that it has not lost have to agree;
+    /// where it has lost all, all its own members.
     pub fn voters(&self, next: &Epoch, list: &MemberList) -> Voters {
         let members = self.layout.state().epoch.members.iter();
         let nodes = members.map(|member| member.node);
         if self.begins_a_lineage(next) {
-            let nodes = nodes.filter(|node| !next.lineage.has_lost(*node));
-            return Voters::all(nodes.collect());
+            let mut nodes: Vec<NodeId> =
+                nodes.filter(|node| !next.lineage.has_lost(*node)).collect();
+            if nodes.is_empty() {
+                nodes.extend(next.members.iter().map(|member| member.node));
+            }
+            return Voters::all(nodes);
         }
         let nodes: Vec<NodeId> = nodes.collect();
         let lost = nodes.iter().filter(|node| list.is_lost(**node));
         let lost = lost.copied().collect();
         Voters::majority(nodes, lost)
+    }
+
+    /// Whether a node may propose the next epoch: only a voter knows whether all were asked again.
+    pub fn may_propose(&self, node: NodeId, next: &Epoch) -> bool {
+        let mut members = self.layout.state().epoch.members.iter();
+        let is_none_left = members.all(|member| next.lineage.has_lost(member.node));
+        self.is_in_epoch(node)
+            || is_none_left && next.members.iter().any(|member| member.node == node)
     }
 
     fn begins_a_lineage(&self, next: &Epoch) -> bool {

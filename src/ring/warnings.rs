@@ -55,6 +55,7 @@ mod tests {
             .zip(members)
             .map(|(node, (capacity, zone))| {
                 let share = MemberShare {
+                    disk: None,
                     node,
                     before: 100,
                     after: 100,

@@ -101,7 +101,7 @@ fn writes_on_fallbacks_reach_the_successors_of_their_owners() {
                 let removal = StagedChange::RemoveWithData { node };
                 client.unrecorded().stage_layout(removal).await?;
             }
-            let plan = client.unrecorded().commit_layout().await?;
+            let plan = client.unrecorded().force_layout().await?;
             assert!(plan.lost > 0, "some partitions have lost all owners");
             cluster.until(secs(110)).await;
             for cart in 0..40 {

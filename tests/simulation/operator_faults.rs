@@ -29,3 +29,18 @@ fn the_first_attempt_of_a_retried_put_stays_deleted_on_a_busy_key() {
 fn a_delete_with_the_context_of_a_minority_covers_the_retry() {
     holds(cases::retries::of_a_value_that_a_minority_has_shown);
 }
+
+#[test]
+fn a_change_onto_dead_nodes_is_cancelled() {
+    holds(cases::dying_changes::onto_dead_nodes);
+}
+
+#[test]
+fn a_node_that_is_down_gets_partitions_only_by_force() {
+    holds(cases::dying_changes::onto_a_node_that_is_down);
+}
+
+#[test]
+fn documented_commands_restore_service_after_any_deaths_in_a_change() {
+    holds(cases::dying_changes::at_random);
+}

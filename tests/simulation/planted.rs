@@ -24,7 +24,11 @@ enum Shown {
 use Shown::{By, In};
 
 /// Each bug, and what shows it soonest.
-const BUGS: [(PlantedBug, Shown); 96] = [
+const BUGS: [(PlantedBug, Shown); 97] = [
+    (
+        PlantedBug::SettleOnTheLost,
+        In(cases::dying_changes::onto_dead_nodes),
+    ),
     (
         PlantedBug::NameNoIdAfterAWeakRead,
         In(cases::retries::of_a_value_that_a_minority_has_shown),

@@ -51,12 +51,16 @@ fn estimate(plan: &PlannedLayout) -> Option<String> {
 }
 
 fn shares(plan: &PlannedLayout) -> String {
-    let mut table = output::table(&["node", "partitions before", "after"]);
+    let mut table = output::table(&["node", "partitions before", "after", "data", "free disk"]);
+    let bytes =
+        |bytes: Option<u64>| bytes.map_or("-".to_owned(), |bytes| DecimalBytes(bytes).to_string());
     for share in &plan.shares {
         table.add_row([
             share.node.to_string(),
             share.before.to_string(),
             share.after.to_string(),
+            bytes(share.disk.map(|disk| disk.data_bytes)),
+            bytes(share.disk.map(|disk| disk.free_bytes)),
         ]);
     }
     table.to_string()

@@ -9,7 +9,9 @@ use cartwheel_client::Client;
 
 use crate::connection::patiently;
 use crate::failure::Failure;
+use crate::failure_kind::FailureKind;
 use crate::output;
+use cartwheel::layout::MemberEvent;
 
 /// The time between two looks at a change that is waited for.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
@@ -25,7 +27,7 @@ pub async fn settled(client: &Client, epoch: u64) -> Result<(), Failure> {
         let cluster = patiently(async || Ok(client.cluster(None).await?)).await?;
         if has_ended(&cluster, end) {
             output::note(&progress(&cluster));
-            return Ok(());
+            return check_not_cancelled(client, epoch).await;
         }
         // Each reply may come from another node, and some are behind.
         let is_news = cluster.view.epoch >= epoch && Some(cluster.view) > shown;
@@ -35,6 +37,19 @@ pub async fn settled(client: &Client, epoch: u64) -> Result<(), Failure> {
         }
         tokio::time::sleep(LOOK_EVERY).await;
     }
+}
+
+async fn check_not_cancelled(client: &Client, epoch: u64) -> Result<(), Failure> {
+    let history = patiently(async || Ok(client.layout_history().await?)).await?;
+    let cancelled = MemberEvent::Cancelled { epoch };
+    if history
+        .iter()
+        .any(|record| record.events.contains(&cancelled))
+    {
+        output::note(&format!("the change to epoch {epoch} was cancelled"));
+        return Err(Failure::Shown(FailureKind::Refused));
+    }
+    Ok(())
 }
 
 fn has_ended(cluster: &ClusterDescription, end: View) -> bool {
@@ -55,7 +70,17 @@ pub fn progress(cluster: &ClusterDescription) -> String {
         true => String::new(),
         false => format!("; it waits for {}", awaited.join(", ")),
     };
-    format!("change to epoch {epoch}: {phase}, {moving} copies of partitions move{waits}")
+    let mut awaited = cluster
+        .members
+        .iter()
+        .filter(|own| cluster.waits_for.contains(&own.node));
+    let is_stuck = phase <= Phase::Copying && awaited.any(|own| !own.is_up);
+    let advice = if is_stuck {
+        "; start those that are down, or run `cartwheel cluster cancel`"
+    } else {
+        ""
+    };
+    format!("change to epoch {epoch}: {phase}, {moving} copies of partitions move{waits}{advice}")
 }
 
 fn has_data(cluster: &ClusterDescription, node: NodeId) -> String {
@@ -111,7 +136,8 @@ pub(super) mod tests {
         cluster.waits_for = vec![NodeId(2), NodeId(3)];
         assert_eq!(
             progress(&cluster),
-            "change to epoch 2: copying, 12 copies of partitions move; it waits for node-2, node-3"
+            "change to epoch 2: copying, 12 copies of partitions move; it waits for node-2, node-3; \
+             start those that are down, or run `cartwheel cluster cancel`"
         );
     }
 

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::layout::View;
 use crate::membership::MemberState;
 use crate::node::NodeId;
+use crate::store::DiskUsage;
 
 /// Requests the members and the layout, after a change of a member if there is one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -110,13 +111,22 @@ pub struct ClusterMember {
 
 /// Requests what the next layout would change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LayoutPlan;
+pub struct LayoutPlan {
+    /// True to describe a layout that [`LayoutCommit`] refuses unless it is forced.
+    pub force: bool,
+}
+
+/// Cancels the open change of the layout: the owners before it keep the data, and what was staged is dropped.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LayoutCancel;
 
 /// Starts the next layout. Its members agree on one, which the reply describes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LayoutCommit {
     /// Members that are lost for good, if no majority is left without them: the others go on alone.
     pub without: Vec<NodeId>,
+    /// True to give partitions to nodes that are down, that peers can't connect to, or that lack the disk space.
+    pub force: bool,
 }
 
 /// What a layout changes.
@@ -171,4 +181,6 @@ pub struct MemberShare {
     pub after: u32,
     /// Those that it has to copy.
     pub gained: u32,
+    /// Its disk; `None` if it has none or did not reply, in a forced plan, and in the reply to a commit.
+    pub disk: Option<DiskUsage>,
 }

@@ -1,8 +1,8 @@
 //! Possible errors of each kind of request.
 
 use super::{
-    BucketCreate, Cluster, Delete, DeleteBatch, Get, GetBatch, LayoutCommit, LayoutPlan,
-    LayoutStage, List, Locate, Put, PutBatch, RequestError, Tombstone,
+    BucketCreate, Cluster, Delete, DeleteBatch, Get, GetBatch, LayoutCancel, LayoutCommit,
+    LayoutPlan, LayoutStage, List, Locate, Put, PutBatch, RequestError, Tombstone,
 };
 use crate::message::hello::Hello;
 use crate::message::{Kind, Message};
@@ -36,7 +36,10 @@ impl RequestError {
                 writes(kind)
                     || matches!(
                         kind,
-                        BucketCreate::KIND | LayoutCommit::KIND | Tombstone::KIND
+                        BucketCreate::KIND
+                            | LayoutCommit::KIND
+                            | LayoutCancel::KIND
+                            | Tombstone::KIND
                     )
             }
             Self::LayoutRefused { .. } => {
@@ -47,6 +50,7 @@ impl RequestError {
                         | LayoutPlan::KIND
                         | LayoutCommit::KIND
                         | LayoutStage::KIND
+                        | LayoutCancel::KIND
                 )
             }
             Self::ValueTooLarge { .. }

@@ -19,8 +19,8 @@ mod transfers;
 
 pub use bucket::{BucketCreate, BucketDescription, BucketList};
 pub use cluster::{
-    Cluster, ClusterDescription, ClusterMember, LayoutCommit, LayoutHistory, LayoutPlan,
-    LayoutStage, MemberChange, MemberShare, PlanWarning, PlannedLayout, StagedChange,
+    Cluster, ClusterDescription, ClusterMember, LayoutCancel, LayoutCommit, LayoutHistory,
+    LayoutPlan, LayoutStage, MemberChange, MemberShare, PlanWarning, PlannedLayout, StagedChange,
 };
 pub use counters::{Counters, CountersDescription};
 pub use data::{

@@ -19,11 +19,15 @@ use cartwheel::node::NodeId;
 use cartwheel::time::WallTime;
 
 use super::{Example, reply, request};
+use cartwheel::message::client::LayoutCancel;
+use cartwheel::message::layout::{CancelVote, Readiness, ReadinessQuery};
+use cartwheel::store::DiskUsage;
 
 pub fn examples() -> Vec<Example> {
     let mut examples = of_clients();
     examples.extend(of_nodes());
     examples.extend(removals());
+    examples.extend(around_commits());
     examples
 }
 
@@ -38,13 +42,16 @@ fn of_clients() -> Vec<Example> {
         request("without a change", Cluster { change: None }),
         request("that admits a node", Cluster { change }),
         reply::<Cluster>("one member, while a change is open", cluster()),
-        request("without fields", LayoutPlan),
+        request("without fields", LayoutCancel),
+        reply::<LayoutCancel>("one member", cluster()),
+        request("of what is staged", LayoutPlan { force: false }),
         reply::<LayoutPlan>("a second node gets half", planned()),
         request("of what is staged", LayoutCommit::default()),
         request(
             "without a lost member",
             LayoutCommit {
                 without: vec![NodeId(2)],
+                force: true,
             },
         ),
         reply::<LayoutCommit>("the chosen layout", planned()),
@@ -110,6 +117,16 @@ fn staged() -> Vec<Example> {
     ]
 }
 
+fn around_commits() -> Vec<Example> {
+    let (connected, disk) = (vec![NodeId(2)], Some(DiskUsage::default()));
+    vec![
+        request("of an open change", CancelVote { epoch: 2 }),
+        reply::<CancelVote>("too late", None),
+        request("without fields", ReadinessQuery),
+        reply::<ReadinessQuery>("one link", Readiness { connected, disk }),
+    ]
+}
+
 fn removals() -> Vec<Example> {
     let (node, new) = (NodeId(1), NodeId(4));
     let sent = WallTime(1_800_000_000_000);
@@ -142,6 +159,7 @@ fn record() -> EpochRecord {
             MemberEvent::Joined { node },
             MemberEvent::Left { node },
             MemberEvent::Lost { node },
+            MemberEvent::Cancelled { epoch: 1 },
             MemberEvent::Capacity { node, capacity },
             MemberEvent::Zone { node, zone },
         ],
@@ -218,6 +236,7 @@ fn cluster() -> ClusterDescription {
 
 fn planned() -> PlannedLayout {
     let share = |node, before, after: u32| MemberShare {
+        disk: None,
         node: NodeId(node),
         before,
         after,

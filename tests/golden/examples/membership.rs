@@ -60,6 +60,7 @@ fn published() -> PublishedProfile {
                 phase: Phase::Copying,
             },
             copied: 1,
+            confirmed: 1,
             handed_on: 0,
             lineage: 0,
             buckets: 0,

@@ -45,7 +45,7 @@ async fn operator(cluster: Cluster) -> ClientResult {
         state: MemberState::Active,
     }))
     .await?;
-    old.commit_layout().await?;
+    old.force_layout().await?;
     let mut copied = vec![0];
     for time in [
         CRASHES[0] - millis(200),

@@ -137,7 +137,7 @@ async fn commit(cluster: &Cluster, (through, leaving): (u64, u64), until: Durati
     let client = client.unrecorded();
     while cluster.now() < until {
         let changed = client.cluster(Some(MemberChange { node, state })).await;
-        let committed = client.commit_layout().await;
+        let committed = client.force_layout().await;
         cluster.note(&format!("{} {committed:?}", changed.is_ok()));
         if committed.is_ok() {
             return;
@@ -162,7 +162,7 @@ pub fn whose_old_owners_are_slow(seed: u64) -> Simulation {
                 let change = Some(MemberChange { node, state });
                 client.unrecorded().cluster(change).await?;
             }
-            client.unrecorded().commit_layout().await?;
+            client.unrecorded().force_layout().await?;
             Ok(())
         })
         .client("alice", |cluster| async move {
@@ -210,7 +210,7 @@ pub fn that_an_outdated_member_is_asked_to_propose(seed: u64) -> Simulation {
                 let change = Some(MemberChange { node, state });
                 operator.unrecorded().cluster(change).await?;
             }
-            operator.unrecorded().commit_layout().await?;
+            operator.unrecorded().force_layout().await?;
             cluster.until(secs(100)).await;
             let carts = cluster.client_of([4], 4).await.bucket();
             for cart in 0..20 {
@@ -229,7 +229,7 @@ pub fn that_an_outdated_member_is_asked_to_propose(seed: u64) -> Simulation {
                 peers = operator.unrecorded().status().await?.peers;
             }
             operator.unrecorded().cluster(change).await?;
-            while let Err(error) = operator.unrecorded().commit_layout().await {
+            while let Err(error) = operator.unrecorded().force_layout().await {
                 cluster.note(&error.to_string());
                 cluster.sleep(millis(10)).await;
             }

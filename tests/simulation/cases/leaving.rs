@@ -21,7 +21,7 @@ pub async fn change(
     let client = client.unrecorded();
     let node = NodeId(node);
     client.cluster(Some(MemberChange { node, state })).await?;
-    let epoch = client.commit_layout().await?.epoch;
+    let epoch = client.force_layout().await?.epoch;
     loop {
         let view = client.cluster(None).await?.view;
         if view.epoch == epoch && view.phase == Phase::Settled {

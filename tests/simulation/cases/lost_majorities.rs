@@ -194,7 +194,7 @@ async fn go_on_without(cluster: &Cluster, lost: &[u64]) -> ClientResult {
     let client = cluster.client_of([1], 0).await;
     let client = client.unrecorded();
     join(client, [4, 5]).await?;
-    if client.commit_layout().await.is_ok() {
+    if client.force_layout().await.is_ok() {
         cluster.fail("a minority has changed the layout".to_owned());
     }
     commit_without(cluster, client, lost).await

@@ -6,6 +6,7 @@ pub mod corruption;
 pub mod credits;
 pub mod dead_clients;
 pub mod deletes;
+pub mod dying_changes;
 pub mod fallbacks;
 pub mod flood;
 pub mod forgotten;

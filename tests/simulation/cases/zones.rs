@@ -45,7 +45,7 @@ fn two_zones(seed: u64) -> Simulation {
         .client("operator", |cluster| async move {
             let client = cluster.client().await;
             cluster.until(secs(2)).await;
-            client.unrecorded().commit_layout().await?;
+            client.unrecorded().force_layout().await?;
             Ok(())
         })
         .at(secs(14), Fault::Cut(apart.clone()))

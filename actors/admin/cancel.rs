@@ -1,0 +1,37 @@
+//! The cancellation of an open change of the layout. `src/ring/cancel.rs` decides.
+
+use cartwheel::message::client::{ClusterDescription, RequestError};
+use cartwheel::message::layout::CancelVote;
+use futures::future::join_all;
+
+use super::flatten;
+use super::layout::LayoutAdmin;
+use crate::cluster::{Follow, VOTE_TIMEOUT};
+
+impl LayoutAdmin {
+    /// Collects the votes of the old members. The other nodes fetch the new layout when gossip tells them of it.
+    pub(super) async fn cancel(self) -> Result<ClusterDescription, RequestError> {
+        self.exchange_members().await?;
+        let (ring, gossip) = (self.ring.current(), self.members.current());
+        ring.check_cancellable()?;
+        let voters = ring.change_voters(|node| gossip.list().is_lost(node));
+        let epoch = ring.layout().view().epoch;
+        let ask = |node: &_| {
+            self.peers
+                .call_within(*node, CancelVote { epoch }, VOTE_TIMEOUT)
+        };
+        let votes: Vec<_> = join_all(voters.iter().map(ask))
+            .await
+            .into_iter()
+            .flatten()
+            .collect();
+        let confirmed = votes.iter().filter(|vote| vote.is_none()).count();
+        let cancelled: Vec<_> = votes.into_iter().flatten().collect();
+        let state = ring.cancelled(&cancelled, confirmed, voters.len())?;
+        flatten(self.node, self.ring_actor.send(Follow(state)).await)?;
+        let unstaged = self.ring.read().unstaged(self.members.current().list());
+        let added = self.members.add(unstaged).await;
+        added.map_err(|_| RequestError::Restarted { node: self.node })?;
+        self.cluster(None).await
+    }
+}

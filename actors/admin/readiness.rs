@@ -1,0 +1,56 @@
+//! Asks the nodes of a plan whether they can take their partitions. `src/ring/readiness.rs` decides.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use cartwheel::message::client::{PlannedLayout, RequestError};
+use cartwheel::message::layout::{Readiness, ReadinessQuery};
+use cartwheel::node::NodeId;
+use cartwheel::ring::check_readiness;
+use futures::future::join_all;
+
+use super::layout::LayoutAdmin;
+
+/// A silent node must leave the commit the time for its votes.
+const REPLY_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// The time for links to a node that has just started.
+const CONNECT_TIME: Duration = Duration::from_millis(1_500);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
+
+impl LayoutAdmin {
+    /// Checks a plan, and adds the disks of its nodes.
+    pub(super) async fn check_ready(&self, plan: &mut PlannedLayout) -> Result<(), RequestError> {
+        let until = self.clock.now().after(CONNECT_TIME);
+        loop {
+            let replies = self.readiness_of(plan).await;
+            for share in &mut plan.shares {
+                share.disk = replies.get(&share.node).and_then(|reply| reply.disk);
+            }
+            match check_readiness(&plan.shares, &replies) {
+                Err(error) if error.is_transient() && self.clock.now() < until => {
+                    tokio::time::sleep(RETRY_DELAY).await;
+                }
+                checked => return Ok(checked?),
+            }
+        }
+    }
+
+    async fn readiness_of(&self, plan: &PlannedLayout) -> BTreeMap<NodeId, Readiness> {
+        let nodes = plan.shares.iter().map(|share| share.node);
+        let asked = nodes.map(|node| async move {
+            let reply = self.peers.call_within(node, ReadinessQuery, REPLY_TIMEOUT);
+            Some((node, reply.await.ok()?))
+        });
+        join_all(asked).await.into_iter().flatten().collect()
+    }
+
+    /// The reply of this node.
+    pub(super) fn readiness(&self) -> Readiness {
+        let is_up = |node: &NodeId| self.peers.link(*node).is_some_and(|link| link.is_up());
+        Readiness {
+            connected: self.peers.nodes().filter(is_up).collect(),
+            disk: self.store.upgrade().and_then(|store| store.disk_usage()),
+        }
+    }
+}

@@ -1,0 +1,156 @@
+//! Whether the nodes that gain partitions in a plan can take them.
+
+use std::collections::BTreeMap;
+
+use crate::message::client::{MemberShare, RequestError};
+use crate::message::layout::Readiness;
+use crate::node::NodeId;
+
+const MB: u64 = 1_000_000;
+
+/// Why a node can't take its partitions.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ReadinessError {
+    /// The change would wait for the node.
+    #[error(
+        "{node} is to get partitions, and does not reply: start it and check its node.bridge, or go on with --force"
+    )]
+    Down {
+        /// The node.
+        node: NodeId,
+    },
+    /// The node would miss writes.
+    #[error(
+        "{node} is to get partitions, and {peer} can't connect to it: check its node.bridge and the firewall, or go on with --force"
+    )]
+    Unreachable {
+        /// The node.
+        node: NodeId,
+        /// A peer without a link to it.
+        peer: NodeId,
+    },
+    /// Its transfers would stop at the low watermark.
+    #[error(
+        "{node} is to get about {needed_mb} MB, and its disk takes {free_mb} MB: add nodes or disk space, or go on with --force"
+    )]
+    DiskTooSmall {
+        /// The node.
+        node: NodeId,
+        /// The estimated size of its new partitions.
+        needed_mb: u64,
+        /// Its free space above the low watermark.
+        free_mb: u64,
+    },
+}
+
+impl ReadinessError {
+    /// Whether it may end within a moment: peers connect to a new node when they hear of it.
+    pub fn is_transient(&self) -> bool {
+        !matches!(self, Self::DiskTooSmall { .. })
+    }
+}
+
+impl From<ReadinessError> for RequestError {
+    fn from(error: ReadinessError) -> Self {
+        let cause = error.to_string();
+        Self::LayoutRefused { cause }
+    }
+}
+
+/// Checks the shares of a plan against the replies of their nodes.
+pub fn check_readiness(
+    shares: &[MemberShare],
+    replies: &BTreeMap<NodeId, Readiness>,
+) -> Result<(), ReadinessError> {
+    let partition_bytes = partition_bytes(shares, replies);
+    for &MemberShare { node, gained, .. } in shares.iter().filter(|share| share.gained > 0) {
+        let own = replies.get(&node).ok_or(ReadinessError::Down { node })?;
+        let mut peers = replies.iter().filter(|(peer, _)| **peer != node);
+        if let Some((&peer, _)) = peers.find(|(_, reply)| !reply.connected.contains(&node)) {
+            return Err(ReadinessError::Unreachable { node, peer });
+        }
+        // Partitions that the node loses free their space only after the change.
+        let needed = partition_bytes.saturating_mul(gained.into());
+        let free = own.disk.map_or(u64::MAX, |disk| disk.transfer_capacity());
+        if needed > free {
+            let (needed_mb, free_mb) = (needed.div_ceil(MB), free / MB);
+            return Err(ReadinessError::DiskTooSmall {
+                node,
+                needed_mb,
+                free_mb,
+            });
+        }
+    }
+    Ok(())
+}
+
+/// The mean size of one copy of a partition on the disks of its owners.
+fn partition_bytes(shares: &[MemberShare], replies: &BTreeMap<NodeId, Readiness>) -> u64 {
+    let owners = shares.iter().filter(|share| share.before > 0);
+    let sizes = owners.filter_map(|share| {
+        let disk = replies.get(&share.node)?.disk?;
+        Some((disk.data_bytes, u64::from(share.before)))
+    });
+    let (bytes, partitions) = sizes.fold((0, 0), |sum, own| (sum.0 + own.0, sum.1 + own.1));
+    bytes / partitions.max(1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::DiskUsage;
+
+    /// Node 2 takes half of the 100 MB of node 1.
+    fn check(
+        free_mb: u64,
+        change: impl FnOnce(&mut BTreeMap<NodeId, Readiness>),
+    ) -> Result<(), ReadinessError> {
+        let share = |node, before, gained| MemberShare {
+            node: NodeId(node),
+            before,
+            after: 5,
+            gained,
+            disk: None,
+        };
+        let reply = |data_bytes, peer| Readiness {
+            connected: vec![NodeId(peer)],
+            disk: Some(DiskUsage {
+                data_bytes,
+                free_bytes: free_mb * MB,
+                reserve_bytes: 5 * MB,
+            }),
+        };
+        let mut replies =
+            BTreeMap::from([(NodeId(1), reply(100 * MB, 2)), (NodeId(2), reply(0, 1))]);
+        change(&mut replies);
+        check_readiness(&[share(1, 10, 0), share(2, 0, 5)], &replies)
+    }
+
+    #[test]
+    fn a_node_gets_partitions_only_if_all_reach_it_and_they_fit_above_its_watermark() {
+        let (node, peer) = (NodeId(2), NodeId(1));
+        assert_eq!(check(60, |_| {}), Ok(()));
+        let (needed_mb, free_mb) = (50, 49);
+        assert_eq!(
+            check(59, |_| {}),
+            Err(ReadinessError::DiskTooSmall {
+                node,
+                needed_mb,
+                free_mb
+            })
+        );
+        assert_eq!(
+            check(60, |replies| drop(replies.remove(&node))),
+            Err(ReadinessError::Down { node })
+        );
+        let cut = check(60, |replies| {
+            drop(replies.insert(peer, Readiness::default()))
+        });
+        assert_eq!(cut, Err(ReadinessError::Unreachable { node, peer }));
+        assert_eq!(
+            check(60, |replies| drop(replies.remove(&peer))),
+            Ok(()),
+            "it gains nothing"
+        );
+    }
+}
