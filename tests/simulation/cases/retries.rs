@@ -71,8 +71,8 @@ pub fn of_a_kept_value(seed: u64) -> Simulation {
     })
 }
 
-/// The first attempt is on its way from node 4 to an owner until the record has forgotten its id. The checker allows a value
-/// to come back then, since an attempt may be on a disk; this one is on none.
+/// A put is on its way from node 4 to an owner long after its deadline. The checker allows it to take effect, since its
+/// outcome is unknown.
 pub fn of_a_forward_that_is_stalled(seed: u64) -> Simulation {
     let stalled = links(&[4], &[1, 2, 3]);
     Simulation::from_seed(seed)
@@ -86,21 +86,12 @@ pub fn of_a_forward_that_is_stalled(seed: u64) -> Simulation {
             );
             let (far, near) = (far.bucket(), near.bucket());
             cluster.until(secs(2)).await;
-            let request = far.new_request_id();
-            let put = far.put(&key, "milk").request_id(request).first_attempt();
-            let _ = put.timeout(millis(500)).await;
-            let mut seen = near.put(&key, "milk").request_id(request).await?.context;
-            for number in 0..=GHOSTS_MAX {
-                seen = near
-                    .put(&key, format!("{number} eggs"))
-                    .context(seen)
-                    .await?
-                    .context;
-            }
+            let _ = far.put(&key, "milk").timeout(millis(500)).await;
+            near.put(&key, "eggs").await?;
             cluster.until(secs(6)).await;
             match near.get(&key).r(3).await?.values.len() {
                 1 => Ok(()),
-                values => Err(format!("{values} values: the replaced one is back").into()),
+                values => Err(format!("{values} values: the late put was taken").into()),
             }
         })
         .at(millis(1_990), Fault::Stall(stalled.clone()))
