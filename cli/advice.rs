@@ -68,6 +68,9 @@ fn on_refusal(refusal: &RequestError) -> Option<String> {
         RequestError::ClockOff { .. } => {
             "Try another node with --endpoint, and correct the clock of this node (NTP)."
         }
+        RequestError::DiskFull { .. } => {
+            "Delete keys, or free or add disk space: puts resume by themselves. `cartwheel status` shows each disk."
+        }
         RequestError::Overloaded { .. } => "The request was not started: retry later.",
         RequestError::TooManyConnections { .. } => {
             "Try another node with --endpoint, close unused clients, or raise clients.connections_max on this node."

@@ -205,11 +205,13 @@ pub enum PlantedBug {
     NameNoIdAfterAWeakRead = 96,
     /// A change goes on although its new owners were removed before they had copied.
     SettleOnTheLost = 97,
+    /// A node takes puts and transfers however full its disk is.
+    IgnoreAFullDisk = 98,
 }
 
 impl PlantedBug {
     /// Every bug with its name.
-    pub const ALL: [(&'static str, Self); 97] = [
+    pub const ALL: [(&'static str, Self); 98] = [
         ("acknowledge-before-write", Self::AcknowledgeBeforeWrite),
         ("skip-the-overlay", Self::SkipTheOverlay),
         ("reuse-an-origin", Self::ReuseAnOrigin),
@@ -313,6 +315,7 @@ impl PlantedBug {
         ("evict-retried-ghosts", Self::EvictRetriedGhosts),
         ("name-no-id-after-a-weak-read", Self::NameNoIdAfterAWeakRead),
         ("settle-on-the-lost", Self::SettleOnTheLost),
+        ("ignore-a-full-disk", Self::IgnoreAFullDisk),
     ];
 
     /// The bug with this name.

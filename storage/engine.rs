@@ -368,7 +368,7 @@ fn database(
         path: path.to_owned(),
         source,
     };
-    let mut options = tuning::database(chains_logs).map_err(unopened)?;
+    let mut options = tuning::database(chains_logs, resources.preallocates).map_err(unopened)?;
     tuning::bound_open_files(&mut options, resources.open_files_max);
     DB::open_cf_descriptors(&options, path, families).map_err(unopened)
 }

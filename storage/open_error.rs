@@ -168,6 +168,11 @@ impl OpenError {
         }
     }
 
+    /// Whether the disk has no space for the opening, which may succeed later.
+    pub fn is_disk_full(&self) -> bool {
+        is_disk_full(&self.to_string())
+    }
+
     /// Adds the path to an error of the identity.
     pub(crate) fn of_identity(path: PathBuf, error: IdentityError) -> Self {
         match error {
@@ -189,4 +194,9 @@ impl OpenError {
             IdentityError::Damaged { len } => Self::DamagedIdentity { path, len },
         }
     }
+}
+
+/// Whether the text of an error of a store tells of a full disk. The bindings give RocksDB's errors as text alone.
+pub fn is_disk_full(error: &str) -> bool {
+    error.contains("No space left on device")
 }

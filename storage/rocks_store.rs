@@ -16,12 +16,14 @@ use cartwheel::store::{
 };
 
 use crate::commit::{COMMIT_QUEUE_MAX, Command, Committing, Queued};
+use crate::disk_watch::DiskWatch;
 use crate::engine::Engine;
 use crate::health::Health;
 use crate::library::Library;
 use crate::readers::{LOADS_TOGETHER, Load, READ_QUEUE_MAX, READERS, Reader, Request, Wanted};
 use crate::tuning::Resources;
 use crate::{OpenError, creation, directory, loss, reclaim};
+use cartwheel::store::DiskUsage;
 
 /// The cause of failure after a thread has panicked.
 const THREAD_ENDED: &str = "a thread of the store has ended";
@@ -46,6 +48,8 @@ pub struct OpenOptions {
     pub memtable_bytes: usize,
     /// The limit of open files; `None` for no limit.
     pub open_files_max: Option<u32>,
+    /// The free bytes below which puts are refused; zero for [`DiskUsage::default_reserve`].
+    pub reserve_bytes: u64,
     /// The names of the extensions with data here. The data of others stays unchanged.
     pub extensions: Vec<&'static str>,
     /// Whether to open a store whose log has lost synced writes. Its mark says then that it has to be rebuilt: set it
@@ -61,8 +65,9 @@ pub struct RocksStore {
     commands: SyncSender<Command>,
     requests: SyncSender<Request>,
     threads: Mutex<Vec<JoinHandle<()>>>,
-    /// The thread that returns disk space, which ends with its sender.
-    reclaiming: Mutex<Option<(SyncSender<()>, JoinHandle<()>)>>,
+    /// The threads that return and sample disk space. Each ends with its sender.
+    background: Mutex<Vec<(SyncSender<()>, JoinHandle<()>)>>,
+    disk: Arc<DiskWatch>,
     identity: Identity,
 }
 
@@ -77,7 +82,13 @@ impl RocksStore {
         };
         let path = options.path;
         let lock = directory::take(&path)?;
+        let disk = DiskWatch::open(&path, options.reserve_bytes);
+        let disk = disk.map_err(|source| OpenError::Io {
+            path: path.clone(),
+            source,
+        })?;
         let resources = Resources {
+            preallocates: !disk.is_full(),
             block_cache_bytes: options.block_cache_bytes,
             memtable_bytes: options.memtable_bytes,
             open_files_max: options.open_files_max,
@@ -93,7 +104,8 @@ impl RocksStore {
                 source,
             })?;
         }
-        Self::start(engine, identity).map_err(|source| OpenError::Io { path, source })
+        Self::start(engine, identity, Arc::new(disk))
+            .map_err(|source| OpenError::Io { path, source })
     }
 
     /// The identity of the store.
@@ -120,14 +132,14 @@ impl RocksStore {
         self.health.abandon("it is closed");
         // This also cancels a compaction that the last thread waits for.
         self.engine.end_background_work();
-        let reclaiming = self.reclaiming.lock();
-        if let Some((open, thread)) = reclaiming.unwrap_or_else(PoisonError::into_inner).take() {
+        let background = self.background.lock();
+        for (open, thread) in mem::take(&mut *background.unwrap_or_else(PoisonError::into_inner)) {
             drop(open);
             join(thread);
         }
     }
 
-    fn start(engine: Arc<Engine>, identity: Identity) -> io::Result<Self> {
+    fn start(engine: Arc<Engine>, identity: Identity, disk: Arc<DiskWatch>) -> io::Result<Self> {
         let health = Arc::<Health>::default();
         let (commands, taken) = sync_channel(COMMIT_QUEUE_MAX);
         let (requests, asked) = sync_channel(READ_QUEUE_MAX);
@@ -144,8 +156,11 @@ impl RocksStore {
         }
         let ((open, closed), own) = (sync_channel(0), Arc::clone(&engine));
         let reclaiming = spawn("reclaim", move || reclaim::run(&own, &closed))?;
+        let ((watches, ended), watch) = (sync_channel(0), Arc::clone(&disk));
+        let watching = spawn("disk-watch", move || watch.run(&ended))?;
         Ok(Self {
-            reclaiming: Mutex::new(Some((open, reclaiming))),
+            background: Mutex::new(vec![(open, reclaiming), (watches, watching)]),
+            disk,
             engine,
             health,
             sinks: RwLock::default(),
@@ -212,6 +227,10 @@ impl ReplicaStore for RocksStore {
 
     fn load_range(&self, shard: ShardId, ticket: Ticket, range: Range) {
         self.read(self.sink(shard), Wanted::Range(ticket, range));
+    }
+
+    fn disk_usage(&self) -> Option<DiskUsage> {
+        Some(self.disk.usage())
     }
 
     fn scan(

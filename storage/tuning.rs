@@ -15,6 +15,8 @@ pub(crate) struct Resources {
     pub(crate) block_cache_bytes: usize,
     pub(crate) memtable_bytes: usize,
     pub(crate) open_files_max: Option<u32>,
+    /// False on a full disk, where a preallocated log or manifest would take the space of the first table.
+    pub(crate) preallocates: bool,
 }
 
 const MIB: usize = 1024 * 1024;
@@ -81,11 +83,11 @@ const OPEN_TABLES_MIN: u32 = 20;
 
 /// The options of the whole database. With `chains_logs` each log names the end of the one before, and recovery stops
 /// where that is missing: else it goes on behind the gap (`findings/rocksdb-recovers-behind-a-gap.sh`).
-pub(crate) fn database(chains_logs: bool) -> Result<Options, rocksdb::Error> {
+pub(crate) fn database(chains_logs: bool, preallocates: bool) -> Result<Options, rocksdb::Error> {
     // The bindings have no methods for these. The strict one lets the pieces of a table wait for each other.
     // What a start recovers from the log is flushed: replies count it as synced.
     let named = format!(
-        "strict_bytes_per_sync=true;avoid_flush_during_recovery=false;track_and_verify_wals={chains_logs}"
+        "strict_bytes_per_sync=true;avoid_flush_during_recovery=false;track_and_verify_wals={chains_logs};allow_fallocate={preallocates}"
     );
     let mut options = Options::default().get_options_from_string(named)?;
     options.create_if_missing(true);

@@ -28,5 +28,6 @@ fn profile(config: &Config) -> Profile {
         zone: config.node.zone.clone(),
         capacity: config.node.capacity,
         progress: Progress::default(),
+        low_disk: None,
     }
 }

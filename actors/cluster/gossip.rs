@@ -26,6 +26,8 @@ use tokio::time::timeout;
 use super::ring::{RingActor, SaveMembers};
 use crate::bridge::{CallError, LinkKeeper, Peers, Router, Seed};
 use crate::runtime::{Clock, Snapshot, post};
+use cartwheel::store::ReplicaStore;
+use std::sync::Weak;
 
 /// The longest wait for a peer in an exchange with all.
 const EXCHANGE_TIME: Duration = Duration::from_secs(1);
@@ -34,6 +36,8 @@ const EXCHANGE_TIME: Duration = Duration::from_secs(1);
 pub struct GossipParts {
     /// Saves the list.
     pub ring_actor: Addr<RingActor>,
+    /// Tells the disk usage.
+    pub store: Weak<dyn ReplicaStore>,
     /// The peers.
     pub peers: Peers,
     /// The local clock.
@@ -83,6 +87,9 @@ impl GossipActor {
     fn round(&mut self, context: &mut Context<Self>) {
         context.run_later(self.parts.round, Self::round);
         let now = self.parts.clock.now();
+        let store = self.parts.store.upgrade();
+        self.gossip
+            .report_disk(store.and_then(|store| store.disk_usage()));
         let contacts = self.gossip.round(now, &mut *self.parts.entropy);
         self.share();
         for peer in contacts.iter().filter_map(|contact| self.peer(contact)) {

@@ -103,6 +103,7 @@ impl NodeParts {
 
     fn gossip(&self, links: LinkKeeper) -> GossipActor {
         GossipActor::new(GossipParts {
+            store: Arc::downgrade(&self.options.runtime.store),
             ring_actor: self.buckets.ring_actor.clone(),
             peers: self.peers.clone(),
             clock: Arc::clone(&self.options.runtime.clock),

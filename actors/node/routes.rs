@@ -80,6 +80,7 @@ impl Routes<'_> {
             forgettable: self.forgettable.clone(),
             scrubbed: Arc::clone(&self.scrubbed),
             unreadable: Arc::default(),
+            store: Arc::downgrade(&self.options.runtime.store),
             awaited: Arc::default(),
             rebuild: Arc::clone(&self.rebuild),
             takeover: Arc::clone(&self.takeover),

@@ -35,6 +35,8 @@ use crate::bridge::{Peers, Router};
 use crate::cluster::{Members, RingActor, SaveMark};
 use crate::runtime::{Board, RangeReader, Snapshot, StoreRebuild};
 use crate::shard::ShardDispatcher;
+use cartwheel::store::ReplicaStore;
+use std::sync::Weak;
 
 /// The longest time until the actor looks whether its store is to be rebuilt.
 const WAIT_STEP: Duration = Duration::from_secs(1);
@@ -79,6 +81,8 @@ pub struct AntiEntropyParts {
     pub shards: Arc<ShardDispatcher>,
     /// Reads the records that differ.
     pub ranges: Addr<RangeReader>,
+    /// Tells the disk usage.
+    pub store: Weak<dyn ReplicaStore>,
 }
 
 /// Compares the trees of this node with those of its peers.

@@ -23,6 +23,7 @@ use super::trees::sums;
 use crate::bridge::CallError;
 use crate::runtime::post;
 use crate::shard::JoinClocks;
+use cartwheel::store::{DiskPressure, DiskUsage};
 
 /// The time that an owner waits for a reply: a page of records from a slow disk takes a second.
 pub(super) const REPLY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -39,15 +40,21 @@ pub(super) enum ComparisonError {
     /// The peer has sent the sums of other nodes.
     #[error("the peer has sent sums of other nodes than requested")]
     OtherSums,
+    /// This node takes no transfer.
+    #[error("the disk has only {} MB free: free some space, or run `cartwheel cluster cancel`", .0.free_bytes / 1_000_000)]
+    DiskLow(DiskUsage),
     /// The records of the peer could not be taken.
     #[error(transparent)]
     Pull(#[from] PullError),
 }
 
 impl ComparisonError {
-    /// Whether the peer is down, which others report.
+    /// Whether the peer is down or the disk is low, which others report.
     pub(super) fn is_outage(&self) -> bool {
-        matches!(self, Self::Peer(CallError::Unreachable { .. }))
+        matches!(
+            self,
+            Self::Peer(CallError::Unreachable { .. }) | Self::DiskLow(_)
+        )
     }
 
     /// Whether the whole exchange is void.
@@ -88,6 +95,7 @@ impl AntiEntropyParts {
             match exchange.descent.next(pace.at_once().into()) {
                 Found::Inner(nodes) => self.descend(peer, nodes, &mut exchange).await?,
                 Found::Records(nodes) => {
+                    self.check_disk(&nodes)?;
                     found.nodes += nodes.len() as u64;
                     let began = self.shards.clock.now();
                     let outcome = self.pull_records(peer, &nodes, &exchange).await;
@@ -114,6 +122,19 @@ impl AntiEntropyParts {
                 }
             }
         }
+    }
+
+    /// Stops a transfer to this node at the low watermark.
+    fn check_disk(&self, nodes: &[TreeNode]) -> Result<(), ComparisonError> {
+        let disk = self.store.upgrade().and_then(|store| store.disk_usage());
+        let ring = self.shards.ring.read();
+        let is_transfer = || {
+            nodes
+                .iter()
+                .any(|node| ring.takes_over(node.slice, self.node))
+        };
+        let low = DiskUsage::reaches(disk, DiskPressure::Low).filter(|_| is_transfer());
+        low.map_or(Ok(()), |disk| Err(ComparisonError::DiskLow(disk)))
     }
 
     fn pace(&self) -> CopyPace {

@@ -29,6 +29,7 @@ use crate::extension::Observers;
 use crate::failpoints::{Step, step};
 use crate::runtime::{Board, Completions, Runtime, Sink, Snapshot, StoreRebuild, post};
 use crate::wire::Outbox;
+use cartwheel::store::{DiskPressure, DiskUsage};
 
 /// The advice for a store whose clocks are damaged: every start would end there.
 const WITHOUT_CLOCKS: &str = "If the other nodes are intact, start with an empty directory";
@@ -155,7 +156,12 @@ impl ReplicaActor {
     /// Takes the time, the room for the hints of a burst, and the floor of its slices.
     fn update(&mut self) {
         let now = self.parts.runtime.clock.wall();
-        self.machine.update_hints(now, &self.parts.hint_room.read());
+        let disk = self.parts.runtime.store.disk_usage();
+        self.machine.update_disk(disk);
+        match DiskUsage::reaches(disk, DiskPressure::Low) {
+            Some(_) => self.machine.update_hints(now, &Arc::default()),
+            None => self.machine.update_hints(now, &self.parts.hint_room.read()),
+        }
         self.parts.forgettable.update(self.machine.floor_mut());
     }
 

@@ -14,11 +14,13 @@ use serde::Serialize;
 
 use crate::configuration::{self, ConfigurationError, Setting, Sources};
 use crate::failure::Failure;
+use crate::node::restart;
 use crate::node::{
     Host, LogFormat, NodeStore, ServeError, StopReason, Stopping, divide_open_files, load,
     start_logs,
 };
 use crate::output::{self, Format};
+use cartwheel_storage::is_disk_full;
 
 /// Run a node until SIGINT or SIGTERM, or until it has left its cluster
 ///
@@ -91,6 +93,13 @@ impl Serve {
         // This ends the actors on this thread, which hold the store.
         drop(system);
         store.close();
+        if let Err(Failure::Serve(ServeError::GaveUp { cause, .. })) = &served
+            && is_disk_full(cause)
+        {
+            tracing::error!(%cause, "the disk is full: the node restarts");
+            let error = restart();
+            tracing::error!(%error, "could not restart");
+        }
         served
     }
 

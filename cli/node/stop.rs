@@ -4,6 +4,7 @@ use std::io::{self, Read};
 use std::sync::Arc;
 use std::thread;
 
+use std::time::Duration;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 
@@ -71,4 +72,16 @@ impl Stopping {
             _ = self.terminate.recv() => StopReason::Asked("SIGTERM"),
         }
     }
+}
+
+/// Waits before the node has its runtime. Returns whether a signal has ended the wait.
+pub fn is_stopped_within(time: Duration) -> bool {
+    actix_rt::Runtime::new().is_ok_and(|runtime| {
+        runtime.block_on(async {
+            let Ok(mut stopping) = Stopping::new() else {
+                return true;
+            };
+            tokio::time::timeout(time, stopping.reason()).await.is_ok()
+        })
+    })
 }

@@ -14,6 +14,7 @@ use cartwheel_memory_store::{MemoryMode, MemoryStore};
 use cartwheel_storage::{OpenError, OpenOptions, RocksStore, file_system_of, holds_store};
 
 use super::ServeError;
+use super::stop::is_stopped_within;
 
 /// Maximum time that closing waits for other references to the store.
 const LET_GO: Duration = Duration::from_secs(5);
@@ -25,6 +26,9 @@ const LOCK_WAIT: Duration = Duration::from_secs(10);
 
 /// Interval between attempts to open it.
 const LOCK_POLL: Duration = Duration::from_millis(50);
+
+/// Interval between attempts to open a store on a full disk.
+const SPACE_POLL: Duration = Duration::from_secs(1);
 
 /// The store of a node.
 pub enum NodeStore {
@@ -73,6 +77,7 @@ impl NodeStore {
                     block_cache_bytes: bytes(memory.block_cache),
                     memtable_bytes: bytes(memory.memtable),
                     open_files_max,
+                    reserve_bytes: config.storage.reserve_bytes,
                     extensions: extensions.iter().map(Extension::name).collect(),
                     accept_lost_writes,
                 };
@@ -120,7 +125,7 @@ impl NodeStore {
     }
 }
 
-/// Opens the store. If another process has it open, waits for that process to end.
+/// Opens the store. If another process has it open, waits for that process to end; on a full disk, for space.
 fn open_once_free(options: &OpenOptions) -> Result<RocksStore, OpenError> {
     let began = Instant::now();
     let mut is_reported = false;
@@ -135,6 +140,12 @@ fn open_once_free(options: &OpenOptions) -> Result<RocksStore, OpenError> {
                     is_reported = true;
                 }
                 thread::sleep(LOCK_POLL);
+            }
+            Err(error) if error.is_disk_full() => {
+                tracing::warn!(%error, "the disk is full: trying again in {SPACE_POLL:?}");
+                if is_stopped_within(SPACE_POLL) {
+                    return Err(error);
+                }
             }
             opened => return opened,
         }

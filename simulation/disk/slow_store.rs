@@ -19,6 +19,7 @@ use tokio::sync::Notify;
 
 use crate::dice::Dice;
 use crate::trace::now;
+use cartwheel::store::DiskUsage;
 
 /// Once in so many times a record is not in memory.
 const PEEKS_PER_MISS: u64 = 2;
@@ -44,6 +45,7 @@ struct State {
     unreadable: BTreeMap<Bytes, u32>,
     /// How many reads of what extensions keep are still to fail.
     unreadable_data: u32,
+    usage: Option<DiskUsage>,
     /// The records that were submitted since they were last taken.
     submitted: Vec<Submitted>,
     turn: u64,
@@ -75,6 +77,7 @@ impl SlowStore {
             loads: Vec::new(),
             unreadable: BTreeMap::new(),
             unreadable_data: 0,
+            usage: None,
             submitted: Vec::new(),
             turn: 0,
             dice,
@@ -100,6 +103,15 @@ impl SlowStore {
     /// The next reads of what extensions keep fail.
     pub fn fail_data_reads(&self, times: u32) {
         self.state().unreadable_data = times;
+    }
+
+    /// From now on the disk has so many per cent of its reserve free.
+    pub fn leave_free(&self, per_cent: u64) {
+        self.state().usage = Some(DiskUsage {
+            data_bytes: 0,
+            free_bytes: per_cent,
+            reserve_bytes: 100,
+        });
     }
 
     /// Whether reads of a record are still to fail.
@@ -272,6 +284,10 @@ impl ReplicaStore for SlowStore {
         drop(state);
         self.memory.load_range(shard, ticket, range);
         self.asked.notify_one();
+    }
+
+    fn disk_usage(&self) -> Option<DiskUsage> {
+        self.state().usage
     }
 
     fn scan(

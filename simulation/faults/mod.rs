@@ -100,6 +100,9 @@ pub enum Fault {
     /// The store of a node fails for good at the next such operation: the node ends, and
     /// starts again by itself.
     Fail(u64, StoreOperation),
+    /// The disk of a node has so many per cent of its reserve free: it is low below 200, full below 100, and exhausted
+    /// below 50. A later fault has to free it.
+    FreeSpace(u64, u64),
     /// A bit of a node's record of a key flips.
     Corrupt {
         /// The node.
@@ -169,6 +172,7 @@ impl Fault {
             Self::CopyDisk(_) => "copy",
             Self::RollBack(_) => "roll back",
             Self::LoseLogs(_) => "lose logs",
+            Self::FreeSpace(..) => "free space",
             Self::OpenTwice(_) => "open twice",
             Self::Machine(_, MachineFault::Pause) => "pause",
             Self::Machine(_, MachineFault::SlowDown(_)) => "slow down",
@@ -225,6 +229,7 @@ impl Fault {
             | Self::CopyDisk(node)
             | Self::RollBack(node)
             | Self::LoseLogs(node)
+            | Self::FreeSpace(node, _)
             | Self::OpenTwice(node)
             | Self::Machine(node, _)
             | Self::Fail(node, _)

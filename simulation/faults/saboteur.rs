@@ -140,6 +140,7 @@ impl Saboteur {
             Fault::CopyDisk(node) => self.disk(*node).copy(),
             Fault::RollBack(node) => self.roll_back(sim, *node),
             Fault::LoseLogs(node) => self.lose_logs(sim, *node),
+            Fault::FreeSpace(node, per_cent) => self.disk(*node).store.leave_free(*per_cent),
             Fault::OpenTwice(node) => self.open_twice(sim, *node),
             Fault::Fail(node, operation) => self.disk(*node).fail_next(*operation),
             Fault::Corrupt { node, key, at } => self.corrupt_one(*node, key, *at),

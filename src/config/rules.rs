@@ -67,7 +67,7 @@ pub enum Rule {
 }
 
 /// The rule of every setting, in the order of `default.toml`.
-pub(super) const RULES: [(&str, Rule); 44] = [
+pub(super) const RULES: [(&str, Rule); 45] = [
     ("node.id", Rule::Between(1, i64::MAX)),
     ("node.client", Rule::AddressOrEmpty),
     ("node.bridge", Rule::AddressOrEmpty),
@@ -111,6 +111,7 @@ pub(super) const RULES: [(&str, Rule); 44] = [
     ("gossip.round_ms", Rule::Between(1, TIME_MS_MAX)),
     ("memory.budget", Rule::Memory),
     ("storage.kind", Rule::OneOf(&["rocksdb", "memory"])),
+    ("storage.reserve_bytes", Rule::Between(0, DISK_BYTES_MAX)),
     ("repair.hint_round_ms", Rule::Between(1, TIME_MS_MAX)),
     ("repair.compare_round_ms", Rule::Between(1, TIME_MS_MAX)),
     ("repair.write_life_ms", Rule::Between(1, TIME_MS_MAX)),

@@ -194,6 +194,8 @@ pub struct MemorySection {
 pub struct StorageSection {
     /// The kind of store.
     pub kind: StorageKind,
+    /// The free bytes below which puts are refused; zero for a share of the file system.
+    pub reserve_bytes: u64,
 }
 
 /// The kind of store for the records.

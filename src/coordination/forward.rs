@@ -70,8 +70,12 @@ impl Forwarding {
         step.peers.give_forward(from, len, step.now);
         match outcome {
             Err(RequestError::NotServing { .. }) => self.try_next(step),
-            // Its clock and its links are its own: another owner's may be right.
-            Err(error @ (RequestError::ClockOff { .. } | RequestError::OwnersDown { .. })) => {
+            // Its clock, disk and links are its own: another owner's may be right.
+            Err(
+                error @ (RequestError::ClockOff { .. }
+                | RequestError::DiskFull { .. }
+                | RequestError::OwnersDown { .. }),
+            ) => {
                 self.refusal = Some(error);
                 self.try_next(step);
             }

@@ -61,6 +61,7 @@ pub(super) fn needs_a_hint(error: &ReplicaError) -> bool {
         | ReplicaError::UnknownBucket
         | ReplicaError::Restarted
         | ReplicaError::Late { .. }
+        | ReplicaError::DiskFull(_)
         | ReplicaError::Silent => true,
         ReplicaError::CreditsSpent
         | ReplicaError::Overloaded

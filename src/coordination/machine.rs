@@ -44,7 +44,7 @@ pub struct Coordinator<C> {
     pub(super) peers: Peers,
     p95: ObservedP95,
     /// The heartbeats of the peers; nothing until they are given.
-    gossip: Option<Arc<Gossip>>,
+    pub(super) gossip: Option<Arc<Gossip>>,
     pub(super) counters: CoordinatorCounters,
 }
 

@@ -25,6 +25,7 @@ mod effect;
 mod explaining;
 mod fallbacks;
 mod forward;
+mod full_disks;
 mod handoff;
 mod hinting;
 mod latency;

@@ -125,6 +125,9 @@ impl<C> Coordinator<C> {
             || forwarded && target.owners().contains(&self.node);
         if is_owner || self.is_in_charge(&target, work.allows_fallbacks(&quorum), forwarded) {
             let needs_silent = self.check_quorum(&target, &work, &quorum)?;
+            if matches!(demand, Demand::Put(_)) {
+                self.check_disks(&target, &quorum)?;
+            }
             if matches!(work, Work::Write(_)) && target.bucket.conflict == ConflictRule::Lww {
                 self.check_clock(now, wall)?;
             }

@@ -213,6 +213,7 @@ fn not_started<C>(error: ReplicaError, step: &Step<'_, C>) -> RequestError {
         ReplicaError::StoreFailed(cause) => RequestError::StoreFailed { node, cause },
         ReplicaError::Restarted => RequestError::Restarted { node },
         ReplicaError::Overloaded => RequestError::overloaded(),
+        ReplicaError::DiskFull(disk) => RequestError::disk_full(node, disk),
         _ => RequestError::NotStored { node },
     }
 }

@@ -15,6 +15,7 @@ use crate::entropy::Entropy;
 use crate::limits::GOSSIP_LEN_MAX;
 use crate::node::{IncarnationId, NodeId};
 use crate::ring::Progress;
+use crate::store::{DiskPressure, DiskUsage};
 use crate::time::Moment;
 
 /// The phi from which a member counts as silent. In simulated clusters of 50 nodes no live member passed 2.
@@ -217,6 +218,19 @@ impl Gossip {
         if profile.progress != progress {
             self.publish(Profile {
                 progress,
+                ..profile
+            });
+        }
+    }
+
+    /// Publishes the disk of this node if it has passed a watermark.
+    pub fn report_disk(&mut self, disk: Option<DiskUsage>) {
+        let low_disk = DiskUsage::reaches(disk, DiskPressure::Low);
+        let pressure = |disk: Option<DiskUsage>| disk.map(|disk| disk.pressure());
+        if pressure(low_disk) != pressure(self.options.profile.low_disk) {
+            let profile = self.options.profile.clone();
+            self.publish(Profile {
+                low_disk,
                 ..profile
             });
         }

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::node::{IncarnationId, NodeId};
 use crate::ring::Progress;
+use crate::store::DiskUsage;
 
 /// An entry of the member list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -91,7 +92,7 @@ impl Member {
 
 /// The longest encoding of a member without its texts: its numbers of up to nine bytes, and the frames of arrays and
 /// texts.
-const NUMBERS_LEN: usize = 140;
+const NUMBERS_LEN: usize = 180;
 
 /// The latest command of an operator on a member. Of two concurrent ones, the state further on wins. A removed member
 /// stays so whatever others command: its writes may be given up already.
@@ -193,6 +194,8 @@ pub struct Profile {
     pub capacity: u32,
     /// How far it has come with the changes of the layout.
     pub progress: Progress,
+    /// Its disk when that last passed a watermark; `None` above the highest.
+    pub low_disk: Option<DiskUsage>,
 }
 
 /// The version of a profile.

@@ -21,6 +21,7 @@ use crate::failpoints::{self, PlantedBug};
 use crate::handoff::HintRoom;
 use crate::merkle::{Clocks, Forest, Replaced, SliceClock, SliceClocks, Sum, TreeNode};
 use crate::node::ShardId;
+use crate::store::DiskUsage;
 use crate::store::{
     Completion, DirtySlice, Family, Peek, ReplicaStore, SliceId, StoreError, Ticket,
 };
@@ -102,6 +103,11 @@ impl<A: Clone> Replica<A> {
     /// bound.
     pub fn update_hints(&mut self, now: WallTime, room: &Arc<HintRoom>) {
         self.pipeline.update_hints(now, room);
+    }
+
+    /// Takes the disk usage for the next burst.
+    pub fn update_disk(&mut self, disk: Option<DiskUsage>) {
+        self.policy.disk = disk;
     }
 
     /// The clocks at and below which nothing has to be remembered: for an update before each burst.

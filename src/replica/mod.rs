@@ -18,6 +18,7 @@ mod cache_entry;
 mod command;
 mod excerpt;
 mod finished;
+mod full_disk;
 mod hints;
 mod large_reads;
 mod loads;

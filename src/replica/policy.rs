@@ -8,6 +8,7 @@ use bytes::Bytes;
 
 use super::command::{Action, ClientWrite, Command, Delivery, Exchanged, Prepared, ReplicaReply};
 use super::finished::FinishedRequests;
+use super::full_disk;
 use super::hints::HintChange;
 use super::merge::{self, Processed};
 use super::mint::Mint;
@@ -21,6 +22,7 @@ use crate::limits::{BURST_ANSWER_BYTES_MAX, CORRUPT_KEYS_MAX};
 use crate::merkle::{Clocks, Forest, Replaced, SliceClock};
 use crate::message::client::RequestError;
 use crate::node::ShardId;
+use crate::store::DiskUsage;
 use crate::store::StoredKey;
 use crate::version::{ContextSecret, Digest, Dot, Ghosts, Losses, Origin, Record, RecordError};
 
@@ -96,6 +98,7 @@ pub(super) struct Policy {
     /// Bytes of records that this burst has sent in replies.
     read_bytes: usize,
     pub(super) counters: ReplicaCounters,
+    pub(super) disk: Option<DiskUsage>,
 }
 
 impl Policy {
@@ -108,6 +111,7 @@ impl Policy {
             forgotten: BTreeSet::new(),
             settling: Settling::default(),
             read_bytes: 0,
+            disk: None,
             counters: ReplicaCounters {
                 origins: 1,
                 ..ReplicaCounters::default()
@@ -137,6 +141,9 @@ impl Policy {
         clocks: &Clocks,
         trees: &Forest,
     ) -> Decision<'a> {
+        if let Some(disk) = full_disk::refuses(self.disk, &command.action, &found) {
+            return Decision::Reply(command.failure(ReplicaError::DiskFull(disk)));
+        }
         match &command.action {
             Action::Read(summary) => {
                 let digest = summary.map(|summary| summary.digest);

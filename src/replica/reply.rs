@@ -4,6 +4,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::limits::RECORD_LEN_CEILING;
+use crate::store::DiskUsage;
 
 /// A replica's reply to a get.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -51,6 +52,9 @@ pub enum ReplicaError {
          repair.hint_bytes_max bound them"
     )]
     HintsFull,
+    /// The replica's disk is below a watermark, and the record adds a value.
+    #[error("the disk has {} bytes free, with a reserve of {}", .0.free_bytes, .0.reserve_bytes)]
+    DiskFull(DiskUsage),
     /// The record was on its way for so long that owners may have forgotten what has replaced it.
     #[error("the record was on its way for {age_ms} ms, and is taken for {life_ms} ms")]
     Late {

@@ -7,9 +7,11 @@
 //!   < 1/2 reserve exhausted    every replica write that adds a value
 //! ```
 //!
-//! Gets, deletes and tombstone GC never stop.
+//! Gets and deletes never stop.
 
 use serde::{Deserialize, Serialize};
+
+use crate::failpoints::{self, PlantedBug};
 
 /// The default reserve at most: RocksDB's largest compaction writes 1.6 GB before it frees any.
 const RESERVE_BYTES_MAX: u64 = 2 << 30;
@@ -18,7 +20,7 @@ const RESERVE_BYTES_MAX: u64 = 2 << 30;
 const RESERVE_SHARE: u64 = 10;
 
 /// The size of a store, and the free space of its file system.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct DiskUsage {
     /// The bytes of tables and logs.
     pub data_bytes: u64,
@@ -42,6 +44,17 @@ pub enum DiskPressure {
     Exhausted,
 }
 
+impl std::fmt::Display for DiskPressure {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.write_str(match self {
+            Self::Normal => "nothing is refused",
+            Self::Low => "transfers and hints stop",
+            Self::Full => "puts are refused",
+            Self::Exhausted => "puts and repairs are refused",
+        })
+    }
+}
+
 impl DiskUsage {
     /// The reserve of a file system of `total_bytes`, unless one is configured.
     pub fn default_reserve(total_bytes: u64) -> u64 {
@@ -56,6 +69,13 @@ impl DiskUsage {
             free if free < self.reserve_bytes.saturating_mul(2) => DiskPressure::Low,
             _ => DiskPressure::Normal,
         }
+    }
+
+    /// The usage, if it has at least this pressure.
+    pub fn reaches(usage: Option<Self>, pressure: DiskPressure) -> Option<Self> {
+        usage.filter(|usage| {
+            usage.pressure() >= pressure && !failpoints::is_planted(PlantedBug::IgnoreAFullDisk)
+        })
     }
 
     /// The bytes that transfers can add before they stop.

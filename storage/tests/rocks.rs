@@ -63,6 +63,7 @@ impl Rocks {
 /// The options of a store of node 1.
 pub fn options(path: &Path) -> OpenOptions {
     OpenOptions {
+        reserve_bytes: 0,
         path: path.to_owned(),
         node: NodeId(1),
         cluster: ClusterId(1),

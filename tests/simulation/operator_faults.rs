@@ -44,3 +44,13 @@ fn a_node_that_is_down_gets_partitions_only_by_force() {
 fn documented_commands_restore_service_after_any_deaths_in_a_change() {
     holds(cases::dying_changes::at_random);
 }
+
+#[test]
+fn full_disks_refuse_puts_while_gets_and_deletes_go_on() {
+    holds(cases::full_disks::of_one_owner_and_then_of_two);
+}
+
+#[test]
+fn a_transfer_waits_for_disk_space() {
+    holds(cases::full_disks::of_a_node_that_joins);
+}

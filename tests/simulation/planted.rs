@@ -24,7 +24,11 @@ enum Shown {
 use Shown::{By, In};
 
 /// Each bug, and what shows it soonest.
-const BUGS: [(PlantedBug, Shown); 97] = [
+const BUGS: [(PlantedBug, Shown); 98] = [
+    (
+        PlantedBug::IgnoreAFullDisk,
+        In(cases::full_disks::of_one_owner_and_then_of_two),
+    ),
     (
         PlantedBug::SettleOnTheLost,
         In(cases::dying_changes::onto_dead_nodes),

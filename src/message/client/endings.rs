@@ -55,6 +55,7 @@ impl RequestError {
             }
             Self::ValueTooLarge { .. }
             | Self::AttributesTooLarge { .. }
+            | Self::DiskFull { .. }
             | Self::TooManySiblings { .. } => kind == Put::KIND,
             Self::BadCursor(_) => kind == List::KIND,
             Self::BucketExists { .. } | Self::BadBucket { .. } => kind == BucketCreate::KIND,

@@ -11,6 +11,7 @@ use crate::limits::RETRY_AFTER_MS;
 use crate::listing::CursorError;
 use crate::message::Kind;
 use crate::node::NodeId;
+use crate::store::DiskUsage;
 use crate::version::ContextError;
 
 /// The body of an error frame, and the error of a batch's item.
@@ -171,6 +172,18 @@ pub enum RequestError {
         /// The node's limit.
         limit: u64,
     },
+    /// The coordinator's disk is full, or those of so many owners that the put can't get its quorum.
+    #[error(
+        "the disk of {node} is full: {free_bytes} bytes are free, and puts stop below {reserve_bytes}"
+    )]
+    DiskFull {
+        /// A node whose disk is full.
+        node: NodeId,
+        /// Its free space; of another node than the coordinator, when that last passed a watermark.
+        free_bytes: u64,
+        /// Its reserve.
+        reserve_bytes: u64,
+    },
     /// The clock is too far off for this node to stamp last-writer-wins versions, or to forward a write.
     #[error("this node's clock is {offset_ms} ms off, over the limit of {limit_ms}")]
     ClockOff {
@@ -307,6 +320,15 @@ impl RequestError {
     pub fn overloaded() -> Self {
         Self::Overloaded {
             retry_after_ms: RETRY_AFTER_MS,
+        }
+    }
+
+    /// `DiskFull` for a node with this disk.
+    pub fn disk_full(node: NodeId, disk: DiskUsage) -> Self {
+        Self::DiskFull {
+            node,
+            free_bytes: disk.free_bytes,
+            reserve_bytes: disk.reserve_bytes,
         }
     }
 

@@ -9,6 +9,7 @@ impl RequestError {
         match self {
             Self::Overloaded { .. }
             | Self::TooManyConnections { .. }
+| Self::DiskFull { .. }
             | Self::ClockOff { .. }
             | Self::NotServing { .. }
             | Self::NotStored { .. }

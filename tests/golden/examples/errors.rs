@@ -147,6 +147,14 @@ fn of_the_outcome() -> Vec<(&'static str, RequestError)> {
             RequestError::TooManyConnections { limit: 4096 },
         ),
         (
+            "DiskFull",
+            RequestError::DiskFull {
+                node: NodeId(2),
+                free_bytes: 900,
+                reserve_bytes: 1_000,
+            },
+        ),
+        (
             "ClockOff",
             RequestError::ClockOff {
                 offset_ms: 700,

@@ -49,6 +49,7 @@ fn members() -> Vec<Member> {
 
 fn published() -> PublishedProfile {
     let profile = Profile {
+        low_disk: None,
         client: "10.0.0.2:7400".to_owned(),
         bridge: "10.0.0.2:7401".to_owned(),
         own_bridge: true,

@@ -17,6 +17,7 @@ use cartwheel::time::WallTime;
 use cartwheel::version::Digest;
 
 use super::{Example, reply, request};
+use cartwheel::store::DiskUsage;
 
 pub fn examples() -> Vec<Example> {
     [puts(), gets(), forwards(), listings(), hints()]
@@ -211,6 +212,7 @@ fn errors() -> Vec<ReplicaError> {
         ReplicaError::UnknownBucket,
         ReplicaError::NotOwner,
         ReplicaError::HintsFull,
+        ReplicaError::DiskFull(DiskUsage::default()),
         ReplicaError::Late {
             age_ms: 61_000,
             life_ms: 60_000,

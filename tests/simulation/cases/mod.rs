@@ -10,6 +10,7 @@ pub mod dying_changes;
 pub mod fallbacks;
 pub mod flood;
 pub mod forgotten;
+pub mod full_disks;
 pub mod full_trees;
 pub mod hints;
 pub mod interrupted_copies;

@@ -1,0 +1,30 @@
+//! The restart of a node whose store has failed on a full disk.
+//!
+//! A failed store takes no write until it is opened again, and a service manager soon stops restarting a node that
+//! fails. So the process replaces itself, and waits in the opening until there is space.
+
+use std::os::unix::process::CommandExt;
+use std::process::Command;
+use std::{env, io};
+
+/// Flags that hold for one start.
+const ONCE: [&str; 2] = ["--accept-lost-writes", "--bootstrap"];
+
+/// Runs this program again in this process. Returns only if that fails.
+pub fn restart() -> io::Error {
+    let words = env::args_os().skip(1);
+    let words = words.filter(|word| ONCE.iter().all(|flag| word != flag));
+    // The file of the program may have been replaced since the start.
+    let program = if cfg!(target_os = "linux") {
+        Ok("/proc/self/exe".into())
+    } else {
+        env::current_exe()
+    };
+    match program {
+        Ok(program) => Command::new(program)
+            .arg0(env::args_os().next().unwrap_or_default())
+            .args(words)
+            .exec(),
+        Err(error) => error,
+    }
+}

@@ -1,0 +1,148 @@
+//! Samples the disk usage of a store, and keeps a ballast file: removing it lets the store open on a full disk.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use cartwheel::store::{DiskPressure, DiskUsage};
+use nix::sys::statvfs::statvfs;
+
+/// A node writes a few megabytes at most in this time.
+const SAMPLE_EVERY: Duration = Duration::from_millis(50);
+
+/// The files are listed once in so many samples.
+const SAMPLES_PER_LISTING: u32 = 20;
+
+const BALLAST: &str = "cartwheel.ballast";
+
+/// What an opening writes beside the tables for its logs: options, manifest, a new log.
+const OPENING_BYTES: u64 = 2 << 20;
+
+pub(crate) struct DiskWatch {
+    path: PathBuf,
+    /// Zero for the default.
+    reserve_bytes: u64,
+    usage: Mutex<DiskUsage>,
+}
+
+impl DiskWatch {
+    /// Takes the first sample, and removes the ballast from a full disk.
+    pub(crate) fn open(path: &Path, reserve_bytes: u64) -> io::Result<Self> {
+        let watch = Self {
+            path: path.to_owned(),
+            reserve_bytes,
+            usage: Mutex::default(),
+        };
+        watch.sample(0)?;
+        if watch.is_full() && fs::remove_file(path.join(BALLAST)).is_ok() {
+            tracing::warn!("the disk is full: removed {BALLAST} to open the store");
+        }
+        watch.sample(watch.size_of(&["sst", "log"])?)?;
+        Ok(watch)
+    }
+
+    pub(crate) fn usage(&self) -> DiskUsage {
+        *self.usage.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn is_full(&self) -> bool {
+        self.usage().pressure() >= DiskPressure::Full
+    }
+
+    /// Samples until the sender of `closed` is dropped.
+    pub(crate) fn run(&self, closed: &Receiver<()>) {
+        let mut logged = DiskPressure::Normal;
+        for sample in (1..=SAMPLES_PER_LISTING).cycle() {
+            if closed.recv_timeout(SAMPLE_EVERY) != Err(RecvTimeoutError::Timeout) {
+                return;
+            }
+            let lists = sample == SAMPLES_PER_LISTING;
+            let sampled = if lists {
+                self.list()
+            } else {
+                self.sample(self.usage().data_bytes)
+            };
+            if let (Err(error), true) = (sampled, lists) {
+                tracing::warn!(%error, "could not measure the disk, or grow its ballast");
+            }
+            let usage @ DiskUsage {
+                free_bytes,
+                reserve_bytes,
+                ..
+            } = self.usage();
+            if std::mem::replace(&mut logged, usage.pressure()) != logged {
+                tracing::warn!(
+                    free_bytes,
+                    reserve_bytes,
+                    "the disk has passed a watermark: {logged}"
+                );
+            }
+        }
+    }
+
+    fn sample(&self, data_bytes: u64) -> io::Result<()> {
+        let system = statvfs(&self.path)?;
+        // The widths of these numbers differ between platforms.
+        let bytes = |blocks: u128| {
+            u64::try_from(blocks * u128::from(system.fragment_size())).unwrap_or(u64::MAX)
+        };
+        let reserve_bytes = match self.reserve_bytes {
+            0 => DiskUsage::default_reserve(bytes(system.blocks().into())),
+            configured => configured,
+        };
+        let free_bytes = bytes(system.blocks_available().into());
+        let usage = DiskUsage {
+            data_bytes,
+            free_bytes,
+            reserve_bytes,
+        };
+        *self.usage.lock().unwrap_or_else(PoisonError::into_inner) = usage;
+        Ok(())
+    }
+
+    /// Samples with the size of the files, and grows the ballast to what an opening would write. It never shrinks: freeing
+    /// blocks delays syncs (decision 63).
+    fn list(&self) -> io::Result<()> {
+        self.sample(self.size_of(&["sst", "log"])?)?;
+        let (size, needed) = (
+            self.size_of(&["ballast"])?,
+            self.size_of(&["log"])? + OPENING_BYTES,
+        );
+        let growth = needed.next_multiple_of(OPENING_BYTES).saturating_sub(size);
+        if (1..self.usage().transfer_capacity()).contains(&growth) {
+            let file = File::options()
+                .create(true)
+                .append(true)
+                .open(self.path.join(BALLAST))?;
+            allocate(&file, size + growth)?;
+        }
+        Ok(())
+    }
+
+    fn size_of(&self, extensions: &[&str]) -> io::Result<u64> {
+        let files = fs::read_dir(&self.path)?.flatten();
+        let is_counted = |path: PathBuf| {
+            path.extension()
+                .is_some_and(|own| extensions.iter().any(|kind| own == *kind))
+        };
+        // RocksDB may have removed a file since the listing.
+        let sizes = files
+            .filter(|file| is_counted(file.path()))
+            .flat_map(|file| file.metadata());
+        Ok(sizes.map(|file| file.len()).sum())
+    }
+}
+
+#[cfg(target_os = "linux")]
+fn allocate(file: &File, len: u64) -> io::Result<()> {
+    Ok(nix::fcntl::posix_fallocate(file, 0, len.cast_signed())?)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn allocate(mut file: &File, len: u64) -> io::Result<()> {
+    let growth = len.saturating_sub(file.metadata()?.len());
+    io::copy(&mut io::Read::take(io::repeat(0), growth), &mut file).map(drop)
+}
