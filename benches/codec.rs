@@ -85,6 +85,7 @@ fn batches(criterion: &mut Criterion) {
     let batch = replica_put();
     let bytes = message::encode(&batch);
     let stored = ReplicaStored {
+        outranked: Vec::new(),
         view: View {
             epoch: 1,
             phase: Phase::Settled,

@@ -282,6 +282,7 @@ impl Cluster {
 
 fn node(id: NodeId, all: &[NodeId], ring: &Arc<Ring>, numbers: &mut Numbers) -> Node {
     let options = CoordinatorOptions {
+        attempt_age_max: Duration::from_secs(60),
         read_fanout: ReadFanout::Quorum,
         hedge_min: Duration::from_millis(5),
         hedge_max: Duration::from_millis(100),

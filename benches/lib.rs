@@ -100,6 +100,7 @@ pub fn key(number: u32) -> Bytes {
 /// A put as a client sends it.
 pub fn put(number: u32) -> Put {
     Put {
+        issued: None,
         bucket: "default".to_owned(),
         key: key(number),
         value: Bytes::from(vec![7; VALUE_LEN]),

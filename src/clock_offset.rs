@@ -8,6 +8,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crate::failpoints::{self, PlantedBug};
 use crate::message::client::RequestError;
 use crate::node::NodeId;
 use crate::time::{Moment, WallTime};
@@ -31,13 +32,79 @@ pub struct ClockExchange {
 pub struct ClockOffsets {
     limit: Duration,
     peers: BTreeMap<NodeId, ClockExchange>,
+    trust: Trust,
+}
+
+/// Whether a majority of the members has vouched for the local clock.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Trust {
+    /// In the last round.
+    #[default]
+    Now,
+    /// Earlier, when the cluster had this time.
+    Since(Moment, WallTime),
+    /// Not since the start of the node.
+    Never,
 }
 
 impl ClockOffsets {
     /// No readings yet. `limit` is the largest allowed offset of the local clock.
     pub fn new(limit: Duration) -> Self {
         let peers = BTreeMap::new();
-        Self { limit, peers }
+        Self {
+            limit,
+            peers,
+            trust: Trust::Now,
+        }
+    }
+
+    /// No readings yet, and no trust in the local clock until a round ends with a majority.
+    pub fn unverified(limit: Duration) -> Self {
+        Self {
+            trust: Trust::Never,
+            ..Self::new(limit)
+        }
+    }
+
+    /// The largest allowed offset.
+    pub fn limit(&self) -> Duration {
+        self.limit
+    }
+
+    /// Ends a round of readings. Returns whether a majority of these members has a recent one, this node included.
+    pub fn round_ended(
+        &mut self,
+        own: NodeId,
+        members: &[NodeId],
+        now: Moment,
+        wall: WallTime,
+    ) -> bool {
+        let is_read = |node: &&NodeId| {
+            let reading = self.peers.get(node);
+            **node == own
+                || reading.is_some_and(|reading| now.since(reading.answered) <= READING_AGE_MAX / 2)
+        };
+        let has_majority = 2 * members.iter().filter(is_read).count() > members.len();
+        self.trust = match self.trust {
+            _ if has_majority => Trust::Now,
+            // The readings have not expired yet.
+            Trust::Now => Trust::Since(now, self.cluster_time(now, wall)),
+            earlier => earlier,
+        };
+        has_majority
+    }
+
+    /// The latest time for a stamp while the local clock is unverified: a stamp from the future would win over later
+    /// writes. A node that has been alone since its start stamps by counters alone.
+    pub fn stamp_limit(&self, now: Moment) -> Option<WallTime> {
+        match self.trust {
+            _ if failpoints::is_planted(PlantedBug::TrustALoneClock) => None,
+            Trust::Now => None,
+            Trust::Since(then, time) => Some(WallTime(
+                time.0.saturating_add_signed(millis(now.since(then))),
+            )),
+            Trust::Never => Some(WallTime(0)),
+        }
     }
 
     /// Stores a peer's reading in place of its earlier one.

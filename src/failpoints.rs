@@ -207,11 +207,17 @@ pub enum PlantedBug {
     SettleOnTheLost = 97,
     /// A node takes puts and transfers however full its disk is.
     IgnoreAFullDisk = 98,
+    /// A coordinator stamps an attempt when it arrives, whatever its client has issued.
+    StampOnArrival = 99,
+    /// A node stamps by its clock although no majority has verified it.
+    TrustALoneClock = 100,
+    /// A put is acknowledged although it has lost to a stored stamp.
+    AcknowledgeAnOutrankedPut = 101,
 }
 
 impl PlantedBug {
     /// Every bug with its name.
-    pub const ALL: [(&'static str, Self); 98] = [
+    pub const ALL: [(&'static str, Self); 101] = [
         ("acknowledge-before-write", Self::AcknowledgeBeforeWrite),
         ("skip-the-overlay", Self::SkipTheOverlay),
         ("reuse-an-origin", Self::ReuseAnOrigin),
@@ -316,6 +322,12 @@ impl PlantedBug {
         ("name-no-id-after-a-weak-read", Self::NameNoIdAfterAWeakRead),
         ("settle-on-the-lost", Self::SettleOnTheLost),
         ("ignore-a-full-disk", Self::IgnoreAFullDisk),
+        ("stamp-on-arrival", Self::StampOnArrival),
+        ("trust-a-lone-clock", Self::TrustALoneClock),
+        (
+            "acknowledge-an-outranked-put",
+            Self::AcknowledgeAnOutrankedPut,
+        ),
     ];
 
     /// The bug with this name.

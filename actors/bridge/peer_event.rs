@@ -46,6 +46,7 @@ impl PeerEvent {
                 let mut stored = stored.clone();
                 stored.stored.retain(mine);
                 stored.failed.retain(|(operation, _)| mine(operation));
+                stored.outranked.retain(|(operation, _)| mine(operation));
                 Self::Stored(*peer, stored)
             }
             Self::Got(peer, got) => {

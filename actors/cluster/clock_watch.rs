@@ -14,15 +14,21 @@ use futures::future::join_all;
 
 use crate::bridge::{Peers, Router};
 use crate::runtime::{Clock, Snapshot};
+use cartwheel::ring::Ring;
 
 /// The time between two rounds. Clocks drift far more slowly than by the limit per round.
 const ROUND: Duration = Duration::from_secs(3);
+
+/// The same while too few members reply: the stamps of this node stay behind until then.
+const UNVERIFIED_ROUND: Duration = Duration::from_millis(500);
 
 /// Measures the offsets of the peers' clocks.
 #[derive(Clone)]
 pub struct ClockWatch {
     /// The peers.
     pub peers: Peers,
+    /// The members, of which a majority verifies the local clock.
+    pub ring: Snapshot<Ring>,
     /// The local clock.
     pub clock: Arc<dyn Clock>,
     /// The measured offsets, as coordinators read them.
@@ -42,14 +48,26 @@ impl ClockWatch {
         });
     }
 
-    /// Measures the offset of every peer once.
-    pub async fn round(&mut self) {
+    /// Measures the offset of every peer once. Returns the time until the next round.
+    pub async fn round(&mut self) -> Duration {
         let asked = self.peers.nodes().map(|peer| self.ask(peer));
         for (peer, exchange) in join_all(asked).await.into_iter().flatten() {
             self.offsets.observe(peer, exchange);
         }
+        let ring = self.ring.current();
+        let members: Vec<_> = ring
+            .layout()
+            .members()
+            .iter()
+            .map(|member| member.node)
+            .collect();
+        let (now, wall) = (self.clock.now(), self.clock.wall());
+        let is_verified = self
+            .offsets
+            .round_ended(self.peers.own(), &members, now, wall);
         self.log_changes();
         self.snapshot.replace(Some(self.offsets.clone()));
+        if is_verified { ROUND } else { UNVERIFIED_ROUND }
     }
 
     /// Logs when writes start or stop being refused.
@@ -78,9 +96,10 @@ impl ClockWatch {
     }
 
     async fn run(mut self) {
+        let mut delay = UNVERIFIED_ROUND;
         loop {
-            tokio::time::sleep(ROUND).await;
-            self.round().await;
+            tokio::time::sleep(delay).await;
+            delay = self.round().await;
         }
     }
 }

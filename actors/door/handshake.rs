@@ -151,6 +151,7 @@ fn welcome(services: &Services, peer: Option<NodeId>) -> Welcome {
         incarnation: identity.incarnation,
         credits: SESSION_REQUESTS_MAX,
         frame_limit: CLIENT_FRAME_LEN_MAX,
+        time_ms: services.cluster_clock.now().0,
         state: services.rebuild.state(),
         remembered: peer.and_then(|peer| services.rebuild.remembered(peer)),
     }

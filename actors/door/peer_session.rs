@@ -134,6 +134,7 @@ impl PeerSession {
             self.sync_if_unknown(failed.iter().map(|(_, error)| error));
             let (view, stored) = (ring.layout().view(), Vec::new());
             self.reply::<ReplicaPut>(&ReplicaStored {
+                outranked: Vec::new(),
                 view,
                 stored,
                 failed,

@@ -81,6 +81,7 @@ impl Data {
         context: Bytes,
     ) -> Result<PutDone, RequestError> {
         self.send_put(Put {
+            issued: None,
             bucket: bucket.to_owned(),
             key,
             value,
@@ -100,6 +101,7 @@ impl Data {
         context: Bytes,
     ) -> Result<Deleted, RequestError> {
         self.send_delete(Delete {
+            issued: None,
             bucket: bucket.to_owned(),
             key,
             context,

@@ -190,6 +190,7 @@ impl NodeParts {
                 hedge_max: millis(config.coordination.hedge_max_ms),
                 silent_after: millis(config.coordination.silent_ms),
                 slow_after: millis(config.repair.slow_request_ms),
+                attempt_age_max: millis(config.repair.write_life_ms) / 3,
             },
             sweep: millis(config.coordination.sweep_ms),
             clock: Arc::clone(&self.options.runtime.clock),
@@ -205,7 +206,8 @@ impl NodeParts {
             peers: self.peers.clone(),
             clock: Arc::clone(&self.options.runtime.clock),
             snapshot: self.clocks.clone(),
-            offsets: ClockOffsets::new(max_offset),
+            ring: self.ring.clone(),
+            offsets: ClockOffsets::unverified(max_offset),
             refuses: false,
         };
         watch.round().await;

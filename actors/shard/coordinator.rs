@@ -407,6 +407,10 @@ impl Handler<PeerEvent> for CoordinatorActor {
 impl CoordinatorActor {
     fn stored(&mut self, peer: NodeId, reply: ReplicaStored) {
         let (now, view) = (self.parts.clock.now(), reply.view);
+        for (operation, stamp) in reply.outranked {
+            self.machine
+                .on_outranked(peer, operation, stamp, now, &mut self.effects);
+        }
         let stored = reply
             .stored
             .into_iter()

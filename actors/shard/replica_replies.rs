@@ -16,6 +16,7 @@ use super::replica::Requester;
 use crate::failpoints::{Step, step};
 use crate::runtime::post;
 use crate::wire::{Outbox, packed, reply_frame};
+use cartwheel::version::Stamp;
 
 /// The replies of a burst: those for the local coordinator, and those for peers by connection.
 #[derive(Default)]
@@ -28,6 +29,7 @@ struct PeerReplies {
     outbox: Arc<Outbox>,
     stored: Vec<OperationId>,
     failed: Vec<(OperationId, ReplicaError)>,
+    outranked: Vec<(OperationId, Stamp)>,
     got: Vec<(OperationId, RecordReply)>,
     /// Bytes of records among them.
     bytes: usize,
@@ -50,6 +52,7 @@ impl ReplicaReplies {
         match reply {
             ReplicaReply::Stored(Ok(())) => peer.stored.push(operation),
             ReplicaReply::Stored(Err(error)) => peer.failed.push((operation, error)),
+            ReplicaReply::Outranked(stamp) => peer.outranked.push((operation, stamp)),
             ReplicaReply::Got(reply) => peer.got(operation, reply),
             // For the coordinator of the shard alone.
             ReplicaReply::Prepared(_)
@@ -80,16 +83,18 @@ impl ReplicaReplies {
             outbox,
             stored,
             failed,
+            outranked,
             got,
             ..
         } in self.peers
         {
             step(Step::ReplicaReplies);
-            if !(stored.is_empty() && failed.is_empty()) {
+            if !(stored.is_empty() && failed.is_empty() && outranked.is_empty()) {
                 let body = encode(&ReplicaStored {
                     view,
                     stored,
                     failed,
+                    outranked,
                 });
                 push(&outbox, ReplicaPut::KIND, body);
             }
@@ -107,6 +112,7 @@ impl PeerReplies {
             outbox,
             stored: Vec::new(),
             failed: Vec::new(),
+            outranked: Vec::new(),
             got: Vec::new(),
             bytes: 0,
         }

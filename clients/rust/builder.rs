@@ -15,6 +15,7 @@ use crate::entropy::{SharedEntropy, SystemEntropy};
 use crate::error::Error;
 use crate::settings::Settings;
 use crate::time_limit::TIMEOUT_MAX;
+use crate::write_clock::WriteClock;
 
 /// Default timeout of a request: an interactive user does not wait longer.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -173,6 +174,7 @@ impl ClientBuilder {
             attempt_timeout: self.attempt_timeout.min(TIMEOUT_MAX),
             retries: self.retries,
             handshake: Arc::new(Handshake {
+                clock: WriteClock::default(),
                 hello: hello(self.name, self.cluster),
                 patience: self.connect_timeout,
             }),

@@ -6,7 +6,6 @@ use bytes::Bytes;
 use cartwheel::message::client::{Delete as DeleteMessage, Deleted, QuorumOptions};
 use cartwheel::version::RequestId;
 
-use crate::attempts::Effect;
 use crate::error::Error;
 use crate::object::{Context, Written};
 use crate::options::{awaited, write_options};
@@ -53,20 +52,22 @@ impl Delete {
     /// Sends the delete, like `.await` but without its allocation.
     pub async fn send(self) -> Result<Written, Error> {
         let repeated = self.request_id.is_some();
+        let exchange = self.target.exchange();
         let mut message = DeleteMessage {
             bucket: self.target.bucket.to_string(),
             key: self.key,
             context: self.context.to_bytes(),
             request: self.target.new_request_id(),
             options: self.options,
+            issued: exchange.clock().issue(),
         };
         if let Some(given) = self.request_id {
             message.request = write_id::of_delete(given, &message);
         }
         let time = self.target.time(self.timeout);
-        let exchange = self.target.exchange();
+
         let owners = exchange.owners(&message.bucket, &message.key);
-        let deleted = exchange.ask_with_route(&message, Effect::Write, owners, repeated, time);
+        let deleted = exchange.write(message, owners, repeated, time);
         let (Deleted { context, explain }, route) = deleted.await?;
         Ok(Written::new(context, explain, route.is_in_doubt()))
     }

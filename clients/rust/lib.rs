@@ -82,10 +82,12 @@ mod options;
 mod pauses;
 mod pool;
 mod put;
+mod restamping;
 mod route;
 mod settings;
 mod shared;
 mod time_limit;
+mod write_clock;
 mod write_id;
 
 pub use attempt::{Attempt, AttemptError};

@@ -6,7 +6,6 @@ use bytes::Bytes;
 use cartwheel::message::client::{Put as PutMessage, PutDone, QuorumOptions};
 use cartwheel::version::{Attributes, RequestId};
 
-use crate::attempts::Effect;
 use crate::error::Error;
 use crate::object::{Context, Written};
 use crate::options::{awaited, write_options};
@@ -74,13 +73,12 @@ impl Put {
     /// All attempts are one write: the value never becomes a sibling of itself, and replacing or
     /// deleting the result of one attempt does so for all. A later attempt then changes nothing.
     ///
-    /// Each key remembers its last 8 replaced writes for a limited time. Repeat a write within a minute of its
-    /// first attempt: a third of the nodes' `repair.write_life_ms`. A later attempt, or one after 8 further writes,
-    /// may be a new write: its value becomes a sibling of the newer ones, like any conflict.
+    /// Repeat a write within a minute of its first attempt: a third of the nodes' `repair.write_life_ms`. A later attempt,
+    /// or one after its value was replaced and 8 further writes, may be a new write: its value becomes a sibling of the
+    /// newer ones, like any conflict.
     ///
-    /// In a last-writer-wins bucket, each node that accepts an attempt gives it a new timestamp. A
-    /// delayed attempt, also a retry of this library, may replace later writes, and survive a delete
-    /// with the context of another attempt.
+    /// In a last-writer-wins bucket each request has one stamp for all its retries. A new request has a new stamp, also
+    /// with the same id: at another node it may replace the writes in between.
     ///
     /// An error covers only the attempts of its own request: if nothing was written
     /// ([`Error::outcome_is_unknown`](crate::Error::outcome_is_unknown)), an earlier request with the
@@ -102,6 +100,7 @@ impl Put {
     /// Sends the put, like `.await` but without its allocation.
     pub async fn send(self) -> Result<Written, Error> {
         let repeated = self.request_id.is_some() && !self.first_attempt;
+        let exchange = self.target.exchange();
         let mut message = PutMessage {
             bucket: self.target.bucket.to_string(),
             key: self.key,
@@ -110,14 +109,15 @@ impl Put {
             request: self.target.new_request_id(),
             attributes: boxed(self.attributes),
             options: self.options,
+            issued: exchange.clock().issue(),
         };
         if let Some(given) = self.request_id {
             message.request = write_id::of_put(given, &message);
         }
         let time = self.target.time(self.timeout);
-        let exchange = self.target.exchange();
+
         let owners = exchange.owners(&message.bucket, &message.key);
-        let put = exchange.ask_with_route(&message, Effect::Write, owners, repeated, time);
+        let put = exchange.write(message, owners, repeated, time);
         let (PutDone { context, explain }, route) = put.await?;
         Ok(Written::new(context, explain, route.is_in_doubt()))
     }

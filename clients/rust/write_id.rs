@@ -53,6 +53,7 @@ mod tests {
 
     fn put(key: &'static str, value: &'static str) -> Put {
         Put {
+            issued: None,
             bucket: "carts".to_owned(),
             key: Bytes::from_static(key.as_bytes()),
             value: Bytes::from_static(value.as_bytes()),

@@ -54,6 +54,7 @@ impl CorruptRepair {
             ReplicaReply::Prepared(_)
             | ReplicaReply::Refused(_)
             | ReplicaReply::GotWithLeaf(..)
+            | ReplicaReply::Outranked(_)
             | ReplicaReply::Processed(_) => {}
         }
     }

@@ -146,6 +146,7 @@ impl Handoff {
             ReplicaReply::Prepared(_)
             | ReplicaReply::Refused(_)
             | ReplicaReply::GotWithLeaf(..)
+            | ReplicaReply::Outranked(_)
             | ReplicaReply::Processed(_) => {}
         }
     }

@@ -29,6 +29,7 @@ use crate::ring::Ring;
 use crate::store::StoredKey;
 use crate::time::{Moment, WallTime};
 use crate::version::ContextSecret;
+use crate::version::Stamp;
 
 /// One shard's coordinator. `C` is the reply handle of a client.
 #[derive(Debug)]
@@ -161,6 +162,20 @@ impl<C> Coordinator<C> {
         self.step(id, now, effects, |state, step| {
             let reply = step.common.counted(ReplicaReply::Stored(outcome), view);
             state.on_reply(from, reply, step);
+        });
+    }
+
+    /// Takes the stamp to which a put has lost at another owner, before the outcome of that put.
+    pub fn on_outranked(
+        &mut self,
+        from: NodeId,
+        id: OperationId,
+        stamp: Stamp,
+        now: Moment,
+        effects: &mut Vec<Effect<C>>,
+    ) {
+        self.step(id, now, effects, |state, step| {
+            state.on_reply(from, ReplicaReply::Outranked(stamp), step);
         });
     }
 
@@ -340,7 +355,7 @@ impl<C> Coordinator<C> {
             return effects.push(Effect::Reply(client, Err(late)));
         }
         self.insert(common, now, effects, |step| {
-            State::Write(Write::start(write, step))
+            State::Write(Write::start(write, false, step))
         });
     }
 
@@ -372,7 +387,7 @@ impl<C> Coordinator<C> {
         let (demand, repeated) = (request.demand, request.repeated);
         self.insert(common, now, effects, |step| match work {
             Work::Read(seen) => State::Read(Box::new(Read::start(seen.history, step))),
-            Work::Write(write) => State::Write(Write::start(write, step)),
+            Work::Write(write) => State::Write(Write::start(write, repeated, step)),
             Work::BlindPut(put) => State::Read(Box::new(Read::start_for(put, step))),
             Work::Forward => State::Forward(Forwarding::start(&demand, repeated, step)),
         });

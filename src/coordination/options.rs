@@ -9,6 +9,8 @@ use crate::failure::DetectorOptions;
 /// The settings of a coordinator.
 #[derive(Clone, Copy, Debug)]
 pub struct CoordinatorOptions {
+    /// The age of its stamp at which an attempt of a write is refused: tombstone GC counts on that.
+    pub attempt_age_max: Duration,
     /// How many owners a read asks at first.
     pub read_fanout: ReadFanout,
     /// The shortest time before a slow read asks other owners.

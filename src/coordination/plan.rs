@@ -110,7 +110,7 @@ impl<C> Coordinator<C> {
         // The client's node has forwarded the request if this one is another.
         let node = request.forwarded_by.unwrap_or(self.node);
         target.zones = self.zones(&target, &quorum, node);
-        let work = self.work(request, &target, wall)?;
+        let mut work = self.work(request, &target, wall)?;
         if request.deadline <= now {
             // The client may have retried by now, and received that reply.
             return Err(RequestError::TimedOut {
@@ -130,6 +130,9 @@ impl<C> Coordinator<C> {
             }
             if matches!(work, Work::Write(_)) && target.bucket.conflict == ConflictRule::Lww {
                 self.check_clock(now, wall)?;
+            }
+            if let Work::Write(write) | Work::BlindPut(write) = &mut work {
+                self.stamp(write, now)?;
             }
             return Ok(Plan {
                 target,
@@ -216,6 +219,7 @@ impl<C> Coordinator<C> {
         }
         Ok(ClientWrite {
             request: put.request,
+            issued: put.issued,
             repeated: false,
             context: self.open(&put.context, target)?,
             value: Some((put.value.clone(), put.attributes.clone())),
@@ -237,6 +241,7 @@ impl<C> Coordinator<C> {
         }
         Ok(ClientWrite {
             request: delete.request,
+            issued: delete.issued,
             repeated: false,
             context,
             value: None,

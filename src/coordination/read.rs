@@ -117,6 +117,7 @@ impl Read {
                     self.repaired(place, outcome, step);
                 }
             }
+            ReplicaReply::Outranked(_) => {}
             ReplicaReply::Processed(has_processed) => {
                 if step.put_ended(place) {
                     self.proven(has_processed, step);

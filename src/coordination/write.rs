@@ -3,11 +3,14 @@
 use bytes::Bytes;
 
 use super::hinting::needs_a_hint;
+use super::rank::Rank;
 use super::step::Step;
 use crate::failpoints::{self, PlantedBug};
 use crate::message::client::{ClientReply, Deleted, ExplainStep, PutDone, RequestError};
 use crate::quorum::{Progress, Tracker};
 use crate::replica::{Action, ClientWrite, Prepared, ReplicaError, ReplicaReply};
+use crate::time::WallTime;
+use crate::version::{Context, Stamp};
 
 #[derive(Debug)]
 pub(super) struct Write {
@@ -17,11 +20,17 @@ pub(super) struct Write {
     /// The record, for replicas that get it later; nothing until the local replica has minted.
     record: Option<Bytes>,
     delete: bool,
+    rank: Rank,
 }
 
 impl Write {
-    pub(super) fn start<C>(write: Box<ClientWrite>, step: &mut Step<'_, C>) -> Self {
+    pub(super) fn start<C>(
+        write: Box<ClientWrite>,
+        repeated: bool,
+        step: &mut Step<'_, C>,
+    ) -> Self {
         let delete = write.value.is_none();
+        let rank = Rank::new(&write, repeated);
         let mut tracker = step.common.seats.track_write(&step.common.quorum);
         if let Some(place) = step.take_place_of_a_writer() {
             step.common.puts.insert(place);
@@ -34,6 +43,7 @@ impl Write {
             context: None,
             record: None,
             delete,
+            rank,
         }
     }
 
@@ -45,6 +55,7 @@ impl Write {
     ) {
         match reply {
             ReplicaReply::Prepared(prepared) => self.replicate(place, *prepared, step),
+            ReplicaReply::Outranked(stamp) => self.rank.lose_to(stamp),
             ReplicaReply::Refused(error) => {
                 step.put_ended(place);
                 step.reply(Err(*error));
@@ -194,6 +205,11 @@ impl Write {
         let Some(context) = self.context.clone() else {
             return;
         };
+        // A write that was acknowledged before this one began is on a replica of this quorum (decision 72).
+        if let Some((stamp, now)) = self.rank.outranked() {
+            let error = outranked(&context, stamp, now, step);
+            return step.reply(Err(error));
+        }
         let explain = step.common.explain.take();
         step.reply(Ok(match self.delete {
             true => ClientReply::Deleted(Deleted { context, explain }),
@@ -203,6 +219,22 @@ impl Write {
 
     pub(super) fn time_out<C>(&mut self, step: &mut Step<'_, C>) {
         step.time_out(self.tracker.tally());
+    }
+}
+
+/// The error with the write's context, raised to the stamp that has won.
+fn outranked<C>(sealed: &[u8], stamp: Stamp, now: WallTime, step: &Step<'_, C>) -> RequestError {
+    let target = &step.common.target;
+    match Context::open(sealed, step.secret, target.bucket.id, &target.key) {
+        Ok(context) => {
+            let stamp = stamp.max(context.stamp);
+            let context = step.seal(&Context { stamp, ..context });
+            RequestError::Outranked {
+                context,
+                time_ms: now.0,
+            }
+        }
+        Err(error) => error.into(),
     }
 }
 

@@ -65,6 +65,8 @@ pub struct Welcome {
     pub state: StoreState,
     /// The last age of the receiver's store that it has heard of; nothing for a client.
     pub remembered: Option<StoreAge>,
+    /// The time of the cluster in milliseconds since 1970, from which clients stamp their writes.
+    pub time_ms: u64,
 }
 
 /// Whether a store may lack writes that an earlier store of its node had.

@@ -13,6 +13,7 @@ use crate::message::Kind;
 use crate::node::{NodeId, OperationId};
 use crate::replica::{RecordReply, ReplicaError, Summary};
 use crate::time::WallTime;
+use crate::version::Stamp;
 
 /// Bucket and key of a record.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -61,6 +62,8 @@ pub struct ReplicaStored {
     pub stored: Vec<OperationId>,
     /// Items that are not, with the errors.
     pub failed: Vec<(OperationId, ReplicaError)>,
+    /// Items that have lost to a last-writer-wins version with this stamp. Their outcome is in this reply or a later one.
+    pub outranked: Vec<(OperationId, Stamp)>,
 }
 
 /// Reads records of a replica.

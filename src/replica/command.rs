@@ -12,6 +12,7 @@ use crate::node::{NodeId, OperationId};
 use crate::store::{Durability, StoredKey, Submission, Ticket};
 use crate::time::WallTime;
 use crate::version::{Attributes, ConflictRule, Context, Dot, RequestId};
+use crate::version::{Issued, Stamp};
 
 /// An action on one key. `A` is the handle of its sender.
 #[derive(Clone, Debug)]
@@ -173,8 +174,17 @@ pub struct ClientWrite {
     /// True if other owners have shown a value: then a blind put is refused where the bucket refuses
     /// conflicts.
     pub key_exists: bool,
-    /// The wall clock, for last-writer-wins stamps.
+    /// The client's stamp, for last-writer-wins.
+    pub issued: Option<Issued>,
+    /// The wall clock, for a write without that.
     pub now: WallTime,
+}
+
+impl ClientWrite {
+    /// Whether it is a delete of the values that its context covers, and of nothing newer.
+    pub fn deletes_what_it_saw(&self) -> bool {
+        self.value.is_none() && !self.context.is_empty()
+    }
 }
 
 /// An effect that the replica's caller executes.
@@ -223,6 +233,8 @@ pub enum ReplicaReply {
     Got(RecordReply),
     /// The record was read, and its leaf had this sum at that moment.
     GotWithLeaf(Bytes, LeafSum),
+    /// Before `Stored`: a last-writer-wins write or record has lost to a stored version with this stamp.
+    Outranked(Stamp),
     /// Whether the replica has processed all dots.
     Processed(bool),
 }
@@ -243,7 +255,9 @@ impl ReplicaReply {
         match self {
             Self::Got(_) | Self::GotWithLeaf(..) => Self::Got(RecordReply::Failed(error)),
             Self::Processed(_) => Self::Processed(false),
-            Self::Prepared(_) | Self::Refused(_) | Self::Stored(_) => Self::Stored(Err(error)),
+            Self::Prepared(_) | Self::Outranked(_) | Self::Refused(_) | Self::Stored(_) => {
+                Self::Stored(Err(error))
+            }
         }
     }
 }

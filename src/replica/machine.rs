@@ -434,6 +434,9 @@ impl<A: Clone> Replica<A> {
         }
         let Pipeline { clocks, trees, .. } = &self.pipeline;
         let decision = self.policy.decide(command, found, clocks, trees);
+        if let Some(stamp) = self.policy.outranked.take() {
+            effects.push(command.reply(ReplicaReply::Outranked(stamp)));
+        }
         if command.stands_in_for.is_some() && decision.writes() {
             self.policy.counters.hints += 1;
         }

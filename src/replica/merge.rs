@@ -53,7 +53,7 @@ impl<'a> Processed<'a> {
     }
 }
 
-/// Merges a record; `theirs` is the clock of the peer that had it, and `settle` shortens the result. Returns nothing
+/// Merges a record; `theirs` is the clock of the peer that had it, and `settle` gets the result beside the incoming record. Returns nothing
 /// if there is none to store: it is obsolete as a whole.
 pub(super) fn merge(
     rule: ConflictRule,
@@ -61,7 +61,7 @@ pub(super) fn merge(
     incoming: &Bytes,
     ours: &Processed<'_>,
     theirs: Option<&SliceClock>,
-    settle: impl FnOnce(&mut Record),
+    settle: impl FnOnce(&mut Record, &Record),
 ) -> Result<(Option<Bytes>, Losses), RecordError> {
     if let (Some(local), None) = (local, theirs)
         && rule != ConflictRule::Lww
@@ -98,7 +98,7 @@ pub(super) fn merge(
         record.remove_ghosts(&ended);
     }
     record.unpin_ghosts(|dot| ours.has_ended(dot));
-    settle(&mut record);
+    settle(&mut record, &other);
     Ok((Some(record.encode()), losses))
 }
 
@@ -184,7 +184,7 @@ mod tests {
             &incoming.encode(),
             &ours,
             theirs.as_ref(),
-            |_| {},
+            |_, _| {},
         );
         let (record, _) = merged.unwrap();
         record.map(|record| Record::decode(&record).unwrap())
@@ -238,7 +238,7 @@ mod tests {
             &old,
             &Processed(None),
             None,
-            |_| {},
+            |_, _| {},
         );
         assert_eq!(merged.unwrap().0, Some(old));
     }

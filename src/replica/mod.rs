@@ -32,6 +32,7 @@ mod policy;
 mod reply;
 mod seen;
 mod settling;
+mod stamping;
 mod summary;
 mod write;
 

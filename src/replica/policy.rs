@@ -14,6 +14,7 @@ use super::merge::{self, Processed};
 use super::mint::Mint;
 use super::reply::{RecordReply, ReplicaError};
 use super::settling::{Last, Settling};
+use super::stamping::{is_restamped, outranking};
 use super::write::{self, Earlier, Written};
 use crate::counters::ReplicaCounters;
 use crate::entropy::Entropy;
@@ -24,6 +25,8 @@ use crate::message::client::RequestError;
 use crate::node::ShardId;
 use crate::store::DiskUsage;
 use crate::store::StoredKey;
+use crate::version::ConflictRule;
+use crate::version::Stamp;
 use crate::version::{ContextSecret, Digest, Dot, Ghosts, Losses, Origin, Record, RecordError};
 
 /// Result of looking up a record.
@@ -99,6 +102,8 @@ pub(super) struct Policy {
     read_bytes: usize,
     pub(super) counters: ReplicaCounters,
     pub(super) disk: Option<DiskUsage>,
+    /// The stamp to which the write or record of the last decision has lost.
+    pub(super) outranked: Option<Stamp>,
 }
 
 impl Policy {
@@ -112,6 +117,7 @@ impl Policy {
             settling: Settling::default(),
             read_bytes: 0,
             disk: None,
+            outranked: None,
             counters: ReplicaCounters {
                 origins: 1,
                 ..ReplicaCounters::default()
@@ -287,7 +293,12 @@ impl Policy {
             Found::Nothing | Found::Corrupt => None,
         };
         let ours = Processed::of(command, clocks);
-        let settle = |record: &mut Record| {
+        let settle = |record: &mut Record, incoming: &Record| {
+            if command.rule == ConflictRule::Lww && matches!(command.action, Action::Merge(_)) {
+                self.outranked = outranking(record, incoming.stamp(), |id| {
+                    incoming.written_by(id).is_some()
+                });
+            }
             if ours.is_owner() {
                 let is_at_floor = |slice, dot| ours.is_at_floor(slice, dot);
                 self.settling
@@ -354,6 +365,10 @@ impl Policy {
         match written {
             Ok((mut written, repeated)) => {
                 self.settle(command, before.as_ref(), &mut written, &ours);
+                if command.rule == ConflictRule::Lww {
+                    self.outranked =
+                        outranking(&written.record, written.stamp, |id| id == write.request);
+                }
                 Decision::Write(Box::new(Prepared {
                     record: written.record.encode(),
                     dot: written.dot,
@@ -393,7 +408,7 @@ impl Policy {
         ours: &Processed<'_>,
     ) -> Result<(Written, bool), RequestError> {
         self.mint.check(&write.context.history)?;
-        if let Some(earlier) = self.earlier_attempt(&existing, write, &command.key) {
+        if let Some(earlier) = self.earlier_attempt(&existing, write, command) {
             return Ok((write::repeat(existing, write, earlier), true));
         }
         let ended = existing.ended_writes(|dot| ours.has_ended(dot));
@@ -419,11 +434,11 @@ impl Policy {
         Ok((written, false))
     }
 
-    fn earlier_attempt(
+    fn earlier_attempt<A>(
         &self,
         existing: &Record,
         write: &ClientWrite,
-        key: &StoredKey,
+        command: &Command<A>,
     ) -> Option<Earlier> {
         let request = write.request;
         if failpoints::is_planted(PlantedBug::ForgetTheRequestId) {
@@ -431,8 +446,11 @@ impl Policy {
         }
         let kept = existing.written_by(request);
         let kept = kept.map(|version| (version.dot, version.stamp));
-        let known = kept.or_else(|| self.finished.find(request, key));
+        let known = kept.or_else(|| self.finished.find(request, &command.key));
         match known {
+            Some((_, stamp)) if command.rule == ConflictRule::Lww && is_restamped(write, stamp) => {
+                None
+            }
             Some((dot, stamp)) => Some(Earlier::Known(dot, stamp)),
             None => {
                 let replaced = existing.ghosts().contains(request);

@@ -10,6 +10,7 @@ use crate::version::{
 
 use super::command::ClientWrite;
 use super::excerpt::{Excerpt, obsolete_of};
+use super::stamping::stamp_of;
 
 /// The record after a write.
 pub(super) struct Written {
@@ -79,7 +80,7 @@ pub(super) fn apply(
         return Err(Refusal::ContextRequired);
     }
     let stamp = match rule {
-        ConflictRule::Lww => stamp(write, existing.stamp()),
+        ConflictRule::Lww => stamp_of(write, existing.stamp()),
         ConflictRule::Siblings | ConflictRule::Refuse => Stamp::ZERO,
     };
     check_limits(&existing, write, rule)?;
@@ -101,21 +102,6 @@ pub(super) fn apply(
         context,
         ghosts_dropped: losses.ghosts,
     })
-}
-
-/// The stamp of a last-writer-wins write. A put exceeds every stamp that its context and the record
-/// cover. A delete with a context removes the values it covers and nothing newer, so it gets their
-/// stamp.
-fn stamp(write: &ClientWrite, existing: Stamp) -> Stamp {
-    let seen = write.context.stamp;
-    let deletes_what_it_saw = write.value.is_none() && !write.context.is_empty();
-    if deletes_what_it_saw && !failpoints::is_planted(PlantedBug::StampADeleteLikeAPut) {
-        return seen;
-    }
-    if failpoints::is_planted(PlantedBug::StampByTheClockAlone) {
-        return Stamp::next(write.now, Stamp::ZERO);
-    }
-    Stamp::next(write.now, seen.max(existing))
 }
 
 /// Reason to refuse a write.
@@ -298,6 +284,7 @@ mod tests {
 
     fn put(request: u128, now: u64, context: Context) -> ClientWrite {
         ClientWrite {
+            issued: None,
             request: RequestId::new(request),
             repeated: false,
             context,

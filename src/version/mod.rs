@@ -47,5 +47,5 @@ pub use record::{ConflictRule, Record, Value, Version};
 pub use record_error::RecordError;
 pub use request::RequestId;
 pub use secret_digest::SecretDigest;
-pub use stamp::Stamp;
+pub use stamp::{Issued, Stamp};
 pub(crate) use version_vector::VersionVector;

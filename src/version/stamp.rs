@@ -14,11 +14,25 @@ impl Stamp {
     /// The least stamp; versions in siblings buckets have it.
     pub const ZERO: Self = Self(0);
 
+    /// Its physical part.
+    pub fn time(self) -> WallTime {
+        WallTime(self.0 >> 16)
+    }
+
     /// Stamp of a write at `now`, greater than `covered`.
     pub fn next(now: WallTime, covered: Self) -> Self {
         let physical = Self(now.0.min(u64::MAX >> 16) << 16);
         physical.max(Self(covered.0.saturating_add(1)))
     }
+}
+
+/// The stamp that a client has given to all attempts of a write (decision 72).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Issued {
+    /// The time of the cluster before the first attempt, as the client estimates it.
+    pub stamp: Stamp,
+    /// True after `Outranked`: whatever wins over the write now is concurrent with it.
+    pub is_final: bool,
 }
 
 #[cfg(test)]

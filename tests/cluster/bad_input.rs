@@ -16,6 +16,7 @@ use crate::raw::{Raw, encoded, get, hello};
 
 fn put(key: Bytes, value: Bytes) -> Put {
     Put {
+        issued: None,
         bucket: "default".to_owned(),
         key,
         value,

@@ -55,6 +55,7 @@ pub fn coordinator_with(
     ring: &Arc<Ring>,
 ) -> Coordinator<()> {
     let options = CoordinatorOptions {
+        attempt_age_max: Duration::from_secs(60),
         read_fanout,
         hedge_min: Duration::from_millis(1),
         hedge_max: Duration::from_millis(10),
@@ -83,6 +84,7 @@ pub fn request(demand: Demand) -> ClientRequest<()> {
 
 pub fn put() -> Demand {
     Demand::Put(Put {
+        issued: None,
         bucket: "default".to_owned(),
         key: KEY,
         value: Bytes::from_static(b"milk"),

@@ -22,6 +22,7 @@ fn start(coordinator: &mut Coordinator<()>, demand: Demand) -> Vec<Effect<()>> {
 
 fn delete_without_context() -> Demand {
     Demand::Delete(Delete {
+        issued: None,
         bucket: "default".to_owned(),
         key: KEY,
         context: bytes::Bytes::new(),

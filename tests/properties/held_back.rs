@@ -109,6 +109,7 @@ impl Owners {
         self.writes += 1;
         let value = Bytes::from(self.writes.to_string());
         let write = ClientWrite {
+            issued: None,
             request: RequestId::new(self.writes << 64),
             repeated: false,
             context: match is_blind && !is_delete {

@@ -48,6 +48,7 @@ fn ring(phase: Phase, strict: bool) -> Arc<Ring> {
 fn coordinator(ring: Arc<Ring>) -> Coordinator<()> {
     let long = Duration::from_secs(1);
     let options = CoordinatorOptions {
+        attempt_age_max: Duration::from_secs(60),
         read_fanout: ReadFanout::Quorum,
         hedge_min: long,
         hedge_max: long,

@@ -42,6 +42,7 @@ impl World {
         for value in values {
             self.requests += 1;
             let write = ClientWrite {
+                issued: None,
                 request: RequestId::new(self.requests),
                 repeated: false,
                 context: Context::default(),

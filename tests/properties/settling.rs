@@ -28,6 +28,7 @@ fn put(world: &mut World, request: u128) -> Context {
 
 fn put_with(world: &mut World, request: u128, context: Context) -> Context {
     let write = ClientWrite {
+        issued: None,
         request: RequestId::new(request),
         repeated: false,
         context,

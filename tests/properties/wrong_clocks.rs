@@ -88,6 +88,7 @@ fn delete() -> Demand {
     seen.history.cover(Origin(1), 1);
     let bucket = Bucket::default_bucket(3).id;
     Demand::Delete(Delete {
+        issued: None,
         bucket: "default".to_owned(),
         key: KEY,
         context: seen.seal(&secret(), bucket, &KEY),

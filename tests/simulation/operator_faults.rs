@@ -54,3 +54,23 @@ fn full_disks_refuse_puts_while_gets_and_deletes_go_on() {
 fn a_transfer_waits_for_disk_space() {
     holds(cases::full_disks::of_a_node_that_joins);
 }
+
+#[test]
+fn an_attempt_in_a_paused_node_replaces_no_later_put() {
+    holds(cases::wrong_stamps::of_a_paused_node);
+}
+
+#[test]
+fn a_lone_clock_that_is_ahead_wins_over_no_later_put() {
+    holds(cases::wrong_stamps::of_a_lone_clock);
+}
+
+#[test]
+fn a_put_wins_over_an_earlier_one_with_a_stamp_from_the_future() {
+    holds(cases::wrong_stamps::of_all_clocks);
+}
+
+#[test]
+fn a_put_is_stamped_later_than_a_context_from_the_future() {
+    holds(cases::wrong_stamps::in_a_context);
+}

@@ -24,7 +24,19 @@ enum Shown {
 use Shown::{By, In};
 
 /// Each bug, and what shows it soonest.
-const BUGS: [(PlantedBug, Shown); 98] = [
+const BUGS: [(PlantedBug, Shown); 101] = [
+    (
+        PlantedBug::AcknowledgeAnOutrankedPut,
+        In(cases::wrong_stamps::of_all_clocks),
+    ),
+    (
+        PlantedBug::TrustALoneClock,
+        In(cases::wrong_stamps::of_a_lone_clock),
+    ),
+    (
+        PlantedBug::StampOnArrival,
+        In(cases::wrong_stamps::of_a_paused_node),
+    ),
     (
         PlantedBug::IgnoreAFullDisk,
         In(cases::full_disks::of_one_owner_and_then_of_two),
@@ -277,7 +289,7 @@ const BUGS: [(PlantedBug, Shown); 98] = [
     (PlantedBug::AdmitTheSecond, In(cases::twins::simulation)),
     (
         PlantedBug::StampByTheClockAlone,
-        In(cases::last_writers::through_a_slow_clock),
+        In(cases::wrong_stamps::in_a_context),
     ),
     (PlantedBug::KeepTheLowerStamp, By(THREE_NODES)),
     (PlantedBug::TakeNoCredits, In(cases::credits::of_one_peer)),

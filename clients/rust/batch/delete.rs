@@ -13,8 +13,11 @@ use crate::attempts::Effect;
 use crate::error::Error;
 use crate::object::{Context, Written};
 use crate::options::{awaited, write_options};
+use crate::restamping::Stamped;
 use crate::shared::Target;
+use crate::write_clock::WriteClock;
 use crate::write_id;
+use cartwheel::message::client::RequestError;
 
 /// Deletes from several keys, each with its own outcome, in the order of the items.
 #[derive(Clone, Debug)]
@@ -63,6 +66,7 @@ impl DeleteItem {
             key: self.key,
             context: self.context.to_bytes(),
             request: target.new_request_id(),
+            issued: target.exchange().clock().issue(),
             options,
         };
         if let Some(given) = self.request_id {
@@ -90,6 +94,10 @@ impl Item for Delete {
 
     fn output(done: Deleted, in_doubt: bool) -> Written {
         Written::new(done.context, done.explain, in_doubt)
+    }
+
+    fn restamps(&mut self, refusal: &RequestError, clock: &WriteClock) -> bool {
+        self.restamp(refusal, clock)
     }
 
     fn len(&self) -> usize {

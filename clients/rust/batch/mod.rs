@@ -17,6 +17,8 @@ use crate::attempts::Effect;
 use crate::error::Error;
 use crate::exchange::Exchange;
 use crate::time_limit::TimeLimit;
+use crate::write_clock::WriteClock;
+use cartwheel::message::client::RequestError;
 use part::Part;
 
 pub use delete::{DeleteBatch, DeleteItem};
@@ -46,6 +48,11 @@ pub(crate) trait Item: Clone + Send + Sync + 'static {
 
     /// Converts an outcome. With `in_doubt`, an earlier attempt may have been applied too.
     fn output(done: Self::Done, in_doubt: bool) -> Self::Output;
+
+    /// Changes the item as a refusal asks. Returns false if it can't.
+    fn restamps(&mut self, _refusal: &RequestError, _clock: &WriteClock) -> bool {
+        false
+    }
 
     /// Approximate size in a frame, in bytes.
     fn len(&self) -> usize;

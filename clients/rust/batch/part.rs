@@ -13,9 +13,11 @@ use crate::connection_error::BadAnswer;
 use crate::error::Error;
 use crate::exchange::Exchange;
 use crate::pauses::Pauses;
+use crate::restamping::RESTAMPS_MAX;
 use crate::route::Route;
 use crate::settings::Settings;
 use crate::time_limit::TimeLimit;
+use crate::write_clock::WriteClock;
 
 /// The items of one frame with their current state.
 pub(super) struct Part<I: Item> {
@@ -27,6 +29,7 @@ struct Place<I: Item> {
     item: I,
     state: State<I::Done>,
     failed: Vec<Attempt>,
+    restamps: u32,
 }
 
 enum State<Done> {
@@ -34,6 +37,8 @@ enum State<Done> {
     Waiting,
     /// Refused, possibly temporarily.
     Refused(RequestError),
+    /// Refused, and changed as the refusal asks.
+    Restamped,
     Settled(Result<Done, Error>),
 }
 
@@ -43,6 +48,7 @@ impl<I: Item> Part<I> {
             item,
             state: State::Waiting,
             failed: Vec::new(),
+            restamps: 0,
         });
         Self {
             places: places.collect(),
@@ -61,10 +67,14 @@ impl<I: Item> Part<I> {
             let items: Vec<I> = self.unsettled().map(|place| place.item.clone()).collect();
             let asked = items.len();
             match ask_once(exchange, items, repeated, time).await {
-                Ok((outcomes, route)) => self.take(outcomes, &route),
+                Ok((outcomes, route)) => self.take(outcomes, &route, exchange.clock()),
                 Err(error) => self.settle_all(&error),
             }
-            match self.pause(asked).filter(|pause| time.allows(*pause)) {
+            let is_restamped = self
+                .unsettled()
+                .any(|place| matches!(place.state, State::Restamped));
+            let pause = self.pause(asked).or(is_restamped.then_some(Duration::ZERO));
+            match pause.filter(|pause| time.allows(*pause)) {
                 Some(pause) => sleep(pause).await,
                 None => return self.outcomes(),
             }
@@ -78,13 +88,13 @@ impl<I: Item> Part<I> {
         places.filter(|place| !matches!(place.state, State::Settled(_)))
     }
 
-    fn take(&mut self, outcomes: Outcomes<I::Done>, route: &Route) {
+    fn take(&mut self, outcomes: Outcomes<I::Done>, route: &Route, clock: &WriteClock) {
         for (place, outcome) in self.unsettled().zip(outcomes.items) {
             // A failed attempt of the frame counts for each of its items.
             place.failed.extend(route.failed.iter().cloned());
             place.state = match outcome {
                 Ok(done) => State::Settled(Ok(done)),
-                Err(refusal) => place.refuse(refusal, route),
+                Err(refusal) => place.refuse(refusal, route, clock),
             };
         }
     }
@@ -137,11 +147,19 @@ impl<I: Item> Place<I> {
         self.state = State::Waiting;
     }
 
-    fn refuse(&mut self, refusal: RequestError, route: &Route) -> State<I::Done> {
+    fn refuse(
+        &mut self,
+        refusal: RequestError,
+        route: &Route,
+        clock: &WriteClock,
+    ) -> State<I::Done> {
         let in_doubt = I::EFFECT == Effect::Write && refusal.leaves_the_outcome_open();
         let cause = AttemptError::Refused(refusal.clone());
         self.failed.push(route.last(cause, in_doubt));
-        if may_change(&refusal) {
+        if self.restamps < RESTAMPS_MAX && self.item.restamps(&refusal, clock) {
+            self.restamps += 1;
+            State::Restamped
+        } else if may_change(&refusal) {
             State::Refused(refusal)
         } else {
             State::Settled(Err(Error::of(std::mem::take(&mut self.failed))))
@@ -152,7 +170,7 @@ impl<I: Item> Place<I> {
         let in_doubt = self.is_in_doubt();
         match self.state {
             State::Settled(outcome) => Some(outcome.map(|done| I::output(done, in_doubt))),
-            State::Refused(_) => Some(Err(Error::of(self.failed))),
+            State::Refused(_) | State::Restamped => Some(Err(Error::of(self.failed))),
             // Unreachable: every round settles or refuses all items that it sent.
             State::Waiting => None,
         }

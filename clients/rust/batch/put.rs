@@ -12,8 +12,11 @@ use crate::error::Error;
 use crate::object::{Context, Written};
 use crate::options::{awaited, write_options};
 use crate::put::boxed;
+use crate::restamping::Stamped;
 use crate::shared::Target;
+use crate::write_clock::WriteClock;
 use crate::write_id;
+use cartwheel::message::client::RequestError;
 
 /// Writes of several values, each with its own outcome, in the order of the items.
 #[derive(Clone, Debug)]
@@ -81,6 +84,7 @@ impl PutItem {
             value: self.value,
             context: self.context.to_bytes(),
             request: target.new_request_id(),
+            issued: target.exchange().clock().issue(),
             attributes: boxed(self.attributes),
             options,
         };
@@ -103,6 +107,10 @@ impl Item for Put {
 
     fn output(done: PutDone, in_doubt: bool) -> Written {
         Written::new(done.context, done.explain, in_doubt)
+    }
+
+    fn restamps(&mut self, refusal: &RequestError, clock: &WriteClock) -> bool {
+        self.restamp(refusal, clock)
     }
 
     fn len(&self) -> usize {

@@ -190,6 +190,7 @@ mod tests {
     #[tokio::test]
     async fn a_cancelled_call_is_removed_and_returns_its_credit() {
         let welcome = Welcome {
+            time_ms: 0,
             cluster: Vec::new(),
             node: NodeId(1),
             store: StoreId(1),

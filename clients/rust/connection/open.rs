@@ -16,6 +16,7 @@ use super::calls::Calls;
 use super::{Connection, OUTBOX_LEN_MAX};
 use crate::connect::{Connect, Streams};
 use crate::connection_error::{BadAnswer, ConnectionError};
+use crate::write_clock::WriteClock;
 
 /// The call id of the first frame; the ids of requests are greater.
 const HELLO_CALL: u64 = 1;
@@ -25,6 +26,8 @@ const HELLO_CALL: u64 = 1;
 pub(crate) struct Handshake {
     pub(crate) hello: Hello,
     pub(crate) patience: Duration,
+    /// Takes the time of each `Welcome`.
+    pub(crate) clock: WriteClock,
 }
 
 /// An open connection with the streams for its task.
@@ -58,8 +61,10 @@ impl Handshake {
         written.map_err(|source| ConnectionError::Broken { source })?;
         let mut rest = BytesMut::new();
         let frame = first_frame(&mut streams, &mut rest).await?;
+        let welcome = welcome(&frame)?;
+        self.clock.observe(welcome.time_ms);
         Ok(Opened {
-            connection: Connection::new(welcome(&frame)?),
+            connection: Connection::new(welcome),
             streams,
             rest,
         })

@@ -81,6 +81,7 @@ impl Node {
 /// The `Welcome` of nodes in these tests.
 pub fn welcome() -> Welcome {
     Welcome {
+        time_ms: 0,
         cluster: vec![7; 16],
         node: NodeId(1),
         store: StoreId(2),

@@ -26,6 +26,7 @@ fn coordinator() -> Coordinator<()> {
     let layout = Layout::first((1..=5).map(member).collect(), 0);
     let ring = Ring::new(Arc::new(layout), [Bucket::default_bucket(3)]);
     let options = CoordinatorOptions {
+        attempt_age_max: Duration::from_secs(60),
         read_fanout: ReadFanout::Quorum,
         hedge_min: Duration::from_millis(5),
         hedge_max: Duration::from_millis(100),
@@ -54,6 +55,7 @@ fn get() -> ClientRequest<()> {
 
 fn put() -> ClientRequest<()> {
     let put = Put {
+        issued: None,
         bucket: "default".to_owned(),
         key: Bytes::from_static(b"cart"),
         value: Bytes::from_static(b"value"),

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Explain, RequestError};
 use crate::quorum::QuorumKind;
+use crate::version::Issued;
 use crate::version::{Attributes, RequestId};
 
 /// Quorum numbers that override those of the bucket for one request; zero keeps the bucket's.
@@ -97,6 +98,8 @@ pub struct Put {
     pub attributes: Option<Box<Attributes>>,
     /// Overrides of the bucket's quorum.
     pub options: QuorumOptions,
+    /// The stamp of all attempts; `None` lets each coordinator stamp its attempt, however late that arrives.
+    pub issued: Option<Issued>,
 }
 
 /// The reply to a successful put.
@@ -121,6 +124,8 @@ pub struct Delete {
     pub request: RequestId,
     /// Overrides of the bucket's quorum.
     pub options: QuorumOptions,
+    /// The stamp of all attempts; `None` lets each coordinator stamp its attempt, however late that arrives.
+    pub issued: Option<Issued>,
 }
 
 /// The reply to a successful delete.

@@ -30,7 +30,11 @@ impl RequestError {
             }
             Self::OwnersDown { .. } => names_a_key(kind) || kind == List::KIND,
             Self::RecordTooLarge { .. } | Self::NotCaughtUp { .. } => kind == Get::KIND,
-            Self::ContextRequired | Self::ClockOff { .. } | Self::NotStored { .. } => writes(kind),
+            Self::ContextRequired
+            | Self::ClockOff { .. }
+            | Self::WrongStamp { .. }
+            | Self::Outranked { .. }
+            | Self::NotStored { .. } => writes(kind),
             Self::NotServing { .. } => writes(kind) || kind == Hello::KIND,
             Self::StoreFailed { .. } => {
                 writes(kind)

@@ -17,7 +17,7 @@ use crate::version::ContextError;
 /// The body of an error frame, and the error of a batch's item.
 ///
 /// `OwnersDown` and all variants before it promise that nothing was written *because of this reply*;
-/// `QuorumUnreachable`, `TimedOut`, `StoreFailed`, `Restarted` and `CallLost` leave the outcome open:
+/// `QuorumUnreachable`, `Outranked`, `TimedOut`, `StoreFailed`, `Restarted` and `CallLost` leave the outcome open:
 /// the value may be stored on some owners, and a retry with the same request id is safe.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum RequestError {
@@ -192,6 +192,15 @@ pub enum RequestError {
         /// The limit.
         limit_ms: u64,
     },
+    /// The stamp of a write is too far from the time of the cluster: the attempt was held up, or the client's estimate is
+    /// wrong. A client that still waits stamps the write again.
+    #[error("the write is stamped {offset_ms} ms from the time of the cluster: stamp it again")]
+    WrongStamp {
+        /// The stamp less the time of the cluster.
+        offset_ms: i64,
+        /// The time of the cluster, in milliseconds since 1970.
+        time_ms: u64,
+    },
     /// The node does not serve yet, or no longer.
     #[error("{node} is not serving: {cause}")]
     NotServing {
@@ -254,6 +263,16 @@ pub enum RequestError {
         acknowledged: u8,
         /// Owners that failed.
         failed: u8,
+    },
+    /// A last-writer-wins write has lost to a stored stamp, which may be that of an earlier write.
+    #[error(
+        "a stored value has a later stamp: send the write again with the context of this error"
+    )]
+    Outranked {
+        /// The context with which the write wins over all that its quorum had.
+        context: Bytes,
+        /// The time of the cluster, in milliseconds since 1970; zero if the node does not know it.
+        time_ms: u64,
     },
     /// The deadline passed first.
     #[error("timed out after {waited_ms} ms: {required} required, {acknowledged} acknowledged")]

@@ -43,6 +43,9 @@ impl RequestError {
             | Self::BucketExists { .. }
             | Self::BadBucket { .. }
             | Self::LayoutRefused { .. }
+// These need another stamp.
+| Self::WrongStamp { .. }
+| Self::Outranked { .. }
             // The extension of another node would fail over the same request.
             | Self::CallLost { .. } => false,
         }
@@ -54,6 +57,7 @@ impl RequestError {
         matches!(
             self,
             Self::QuorumUnreachable { .. }
+                | Self::Outranked { .. }
                 | Self::TimedOut { .. }
                 | Self::StoreFailed { .. }
                 | Self::Restarted { .. }

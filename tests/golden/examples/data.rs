@@ -9,6 +9,7 @@ use cartwheel::quorum::QuorumKind;
 use cartwheel::version::{Attributes, RequestId};
 
 use super::{Example, explain, reply, request};
+use cartwheel::version::{Issued, Stamp};
 
 pub fn examples() -> Vec<Example> {
     [singles(), batches(), listings()]
@@ -176,6 +177,10 @@ fn attributes() -> Box<Attributes> {
 
 fn put() -> Put {
     Put {
+        issued: Some(Issued {
+            stamp: Stamp(1_800_000_000_000 << 16),
+            is_final: false,
+        }),
         bucket: bucket(),
         key: key(),
         value: Bytes::from_static(b"milk"),
@@ -188,6 +193,10 @@ fn put() -> Put {
 
 fn put_with_attributes() -> Put {
     Put {
+        issued: Some(Issued {
+            stamp: Stamp(1_800_000_000_000 << 16),
+            is_final: false,
+        }),
         context: context(),
         attributes: Some(attributes()),
         ..put()
@@ -203,6 +212,10 @@ fn put_done() -> PutDone {
 
 fn delete() -> Delete {
     Delete {
+        issued: Some(Issued {
+            stamp: Stamp(1_800_000_000_000 << 16),
+            is_final: false,
+        }),
         bucket: bucket(),
         key: key(),
         context: context(),

@@ -15,6 +15,7 @@ pub fn examples() -> Vec<Example> {
         of_the_stream(),
         of_the_request(),
         of_the_cluster(),
+        of_clocks(),
         of_the_outcome(),
         between_nodes(),
     ]
@@ -133,6 +134,32 @@ fn of_the_cluster() -> Vec<(&'static str, RequestError)> {
     ]
 }
 
+fn of_clocks() -> Vec<(&'static str, RequestError)> {
+    vec![
+        (
+            "ClockOff",
+            RequestError::ClockOff {
+                offset_ms: 700,
+                limit_ms: 500,
+            },
+        ),
+        (
+            "WrongStamp",
+            RequestError::WrongStamp {
+                offset_ms: -61_000,
+                time_ms: 1_800_000_000_000,
+            },
+        ),
+        (
+            "Outranked",
+            RequestError::Outranked {
+                context: Bytes::from_static(b"sealed"),
+                time_ms: 1_800_000_000_000,
+            },
+        ),
+    ]
+}
+
 fn of_the_outcome() -> Vec<(&'static str, RequestError)> {
     let node = NodeId(2);
     let cause = || "no space left on device".to_owned();
@@ -152,13 +179,6 @@ fn of_the_outcome() -> Vec<(&'static str, RequestError)> {
                 node: NodeId(2),
                 free_bytes: 900,
                 reserve_bytes: 1_000,
-            },
-        ),
-        (
-            "ClockOff",
-            RequestError::ClockOff {
-                offset_ms: 700,
-                limit_ms: 500,
             },
         ),
         (
@@ -326,6 +346,7 @@ mod tests {
             of_the_stream(),
             of_the_request(),
             of_the_cluster(),
+            of_clocks(),
             of_the_outcome(),
             between_nodes(),
         ];

@@ -31,6 +31,7 @@ pub fn examples() -> Vec<Example> {
         reply::<Hello>(
             "welcome",
             Welcome {
+                time_ms: 1_800_000_000_000,
                 cluster: CLUSTER.to_vec(),
                 node: NodeId(1),
                 store: StoreId(u64::MAX),

@@ -53,6 +53,7 @@ fn puts() -> Vec<Example> {
         reply::<ReplicaPut>(
             "two stored, and every reason not to",
             ReplicaStored {
+                outranked: Vec::new(),
                 view: VIEW,
                 stored: vec![operation(1), operation(70_000)],
                 failed: failed

@@ -82,6 +82,7 @@ fn hello() -> Hello {
 
 fn welcome() -> Welcome {
     Welcome {
+        time_ms: 1_800_000_000_000,
         cluster: b"sixteen byte id!".to_vec(),
         node: NodeId(1),
         store: StoreId(0x1122_3344_5566_7788),
@@ -95,6 +96,7 @@ fn welcome() -> Welcome {
 
 fn put() -> Put {
     Put {
+        issued: None,
         bucket: "default".to_owned(),
         key: Bytes::from_static(KEY),
         value: Bytes::from_static(b"milk"),

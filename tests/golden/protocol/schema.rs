@@ -69,6 +69,7 @@ impl Schema {
             "u16" => of_range(u16::MAX.into()),
             "u32" => of_range(u32::MAX.into()),
             "u64" => of_range(u64::MAX),
+            "i64" => value.as_i64().is_some(),
             "u8 or str" => of_range(u8::MAX.into()) || value.is_str(),
             "()" => value.is_nil(),
             name => return self.check_named(value, name),

@@ -33,6 +33,7 @@ use super::document::Document;
 use super::schema::{Schema, Variant};
 use super::serde_names::{Shape, shape_of, shape_of_variant};
 use crate::examples::{self, Example, Part};
+use cartwheel::version::Issued;
 
 /// From here on kinds are for nodes, and the page does not describe them.
 pub const FIRST_OF_NODES: Kind = Kind(64);
@@ -70,6 +71,7 @@ fn structs() -> Vec<(&'static str, Shape)> {
         HintsDescription,
         HintsForOwner,
         Hello,
+        Issued,
         LayoutCancel,
         LayoutCommit,
         LayoutHistory,

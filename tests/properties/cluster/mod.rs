@@ -85,6 +85,7 @@ impl Cluster {
     /// The same with record caches of this size. Without them a corrupt record is found at once.
     pub fn with_caches(rule: ConflictRule, weather: &Weather, cache_bytes: usize) -> Self {
         let options = CoordinatorOptions {
+            attempt_age_max: Duration::from_secs(60),
             read_fanout: weather.fanout,
             hedge_min: Duration::from_millis(5),
             hedge_max: Duration::from_millis(20),
@@ -276,6 +277,7 @@ impl Cluster {
 
     fn put(&mut self, via: usize, value: Value, seen: Seen) {
         let demand = Demand::Put(Put {
+            issued: None,
             bucket: "default".to_owned(),
             key: Bytes::from_static(KEY),
             value: bytes_of(value),
@@ -319,6 +321,7 @@ impl Cluster {
 
     fn delete(&mut self, via: usize, seen: Seen) {
         let demand = Demand::Delete(Delete {
+            issued: None,
             bucket: "default".to_owned(),
             key: Bytes::from_static(KEY),
             context: seen.context.clone(),

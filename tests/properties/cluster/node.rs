@@ -370,6 +370,7 @@ impl Node {
                         ReplicaReply::Prepared(_)
                         | ReplicaReply::Refused(_)
                         | ReplicaReply::GotWithLeaf(..)
+                        | ReplicaReply::Outranked(_)
                         | ReplicaReply::Processed(_) => continue,
                     };
                     self.send(to, body, outcome, around);

@@ -30,6 +30,7 @@ pub mod returning_stores;
 pub mod stragglers;
 pub mod twins;
 pub mod unsynced_answers;
+pub mod wrong_stamps;
 pub mod zones;
 
 /// Nodes don't compare their data: an owner gets what it has missed by hints, reads and writes alone.

@@ -1,0 +1,86 @@
+//! Writes that a node asks to stamp again. Only the client may: it alone knows that it still waits (decision 72).
+
+use bytes::Bytes;
+use cartwheel::message::Message;
+use cartwheel::message::client::{Delete, Put, RequestError};
+use cartwheel::version::Issued;
+
+use crate::attempts::Effect;
+use crate::error::Error;
+use crate::exchange::Exchange;
+use crate::route::Route;
+use crate::time_limit::TimeLimit;
+use crate::write_clock::WriteClock;
+
+/// New stamps for one write, which don't count as retries: one for a lost rank, and some for nodes with other times.
+pub(crate) const RESTAMPS_MAX: u32 = 4;
+
+/// A put or a delete.
+pub(crate) trait Stamped {
+    fn stamp_and_context(&mut self) -> (&mut Option<Issued>, &mut Bytes);
+
+    /// Changes the write as a refusal asks. Returns false for any other refusal.
+    fn restamp(&mut self, refusal: &RequestError, clock: &WriteClock) -> bool {
+        let (Some(issued), own) = self.stamp_and_context() else {
+            return false;
+        };
+        match refusal {
+            RequestError::WrongStamp { time_ms, .. } => {
+                clock.correct(*time_ms);
+                issued.stamp = clock.issue().map_or(issued.stamp, |new| new.stamp);
+            }
+            RequestError::Outranked { context, time_ms } => {
+                // The estimate may have fallen behind.
+                clock.observe(*time_ms);
+                (issued.is_final, *own) = (true, context.clone())
+            }
+            _ => return false,
+        }
+        true
+    }
+}
+
+impl Stamped for Put {
+    fn stamp_and_context(&mut self) -> (&mut Option<Issued>, &mut Bytes) {
+        (&mut self.issued, &mut self.context)
+    }
+}
+
+impl Stamped for Delete {
+    fn stamp_and_context(&mut self) -> (&mut Option<Issued>, &mut Bytes) {
+        (&mut self.issued, &mut self.context)
+    }
+}
+
+impl Exchange {
+    /// Sends a write with its retries, and again with each new stamp that a node asks for.
+    pub(crate) async fn write<M: Message + Stamped>(
+        &self,
+        mut message: M,
+        owners: &[usize],
+        mut repeated: bool,
+        time: TimeLimit,
+    ) -> Result<(M::Reply, Route), Error> {
+        let (mut failed, mut restamps) = (Vec::new(), 0);
+        loop {
+            let sent = self.ask_with_route(&message, Effect::Write, owners, repeated, time);
+            let error = match sent.await {
+                Ok((reply, mut route)) => {
+                    route.failed.splice(..0, failed);
+                    return Ok((reply, route));
+                }
+                Err(error) => error.after(failed),
+            };
+            let refusal = error.refusal().filter(|_| restamps < RESTAMPS_MAX);
+            if !refusal.is_some_and(|refusal| message.restamp(refusal, self.clock())) {
+                return Err(error);
+            }
+            repeated |= error.outcome_is_unknown();
+            (failed, restamps) = (error.attempts().to_vec(), restamps + 1);
+        }
+    }
+
+    pub(crate) fn clock(&self) -> &WriteClock {
+        &self.settings.handshake.clock
+    }
+}

@@ -1,0 +1,53 @@
+//! The client's estimate of the time of the cluster, from which it stamps its writes (decision 72).
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use cartwheel::time::WallTime;
+use cartwheel::version::{Issued, Stamp};
+use tokio::time::Instant;
+
+/// The fractions of a millisecond in a stamp.
+const TICKS_PER_MS: u128 = 1 << 16;
+
+#[derive(Debug, Default)]
+pub(crate) struct WriteClock(Mutex<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    /// The last time that a node has told, and when it arrived: so the estimate is never ahead.
+    reading: Option<(Stamp, Instant)>,
+    last: Stamp,
+}
+
+impl WriteClock {
+    /// Takes the time of the cluster; zero tells nothing.
+    pub(crate) fn observe(&self, time_ms: u64) {
+        if time_ms > 0 {
+            let stamp = Stamp::next(WallTime(time_ms), Stamp::ZERO);
+            self.state().reading = Some((stamp, Instant::now()));
+        }
+    }
+
+    /// The same after a stamp was refused: the next one may be below the last.
+    pub(crate) fn correct(&self, time_ms: u64) {
+        self.observe(time_ms);
+        self.state().last = Stamp::ZERO;
+    }
+
+    /// A stamp above those of this client's earlier writes.
+    pub(crate) fn issue(&self) -> Option<Issued> {
+        let mut state = self.state();
+        let (Stamp(then), at) = state.reading?;
+        let ticks = at.elapsed().as_nanos() * TICKS_PER_MS / 1_000_000;
+        let now = then.saturating_add(u64::try_from(ticks).unwrap_or(u64::MAX));
+        state.last = Stamp(now.max(state.last.0.saturating_add(1)));
+        Some(Issued {
+            stamp: state.last,
+            is_final: false,
+        })
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,39 @@
+//! The stamp of a write, as its client has issued it (decision 72).
+
+use super::machine::Coordinator;
+use crate::failpoints::{self, PlantedBug};
+use crate::message::client::RequestError;
+use crate::replica::ClientWrite;
+use crate::time::{Moment, WallTime};
+use crate::version::Stamp;
+
+impl<C> Coordinator<C> {
+    /// Refuses a write whose stamp is stale or from the future, and holds a stamp back while the local clock is unverified.
+    pub(super) fn stamp(&self, write: &mut ClientWrite, now: Moment) -> Result<(), RequestError> {
+        let Some(clocks) = Option::as_ref(&self.clocks) else {
+            return Ok(());
+        };
+        if failpoints::is_planted(PlantedBug::StampOnArrival) {
+            write.issued = None;
+        }
+        let Some(issued) = &mut write.issued else {
+            return Ok(());
+        };
+        let WallTime(time_ms) = clocks.cluster_time(now, write.now);
+        let offset_ms = issued.stamp.time().0.wrapping_sub(time_ms).cast_signed();
+        let limit = if offset_ms > 0 {
+            clocks.limit()
+        } else {
+            self.options.attempt_age_max
+        };
+        if u128::from(offset_ms.unsigned_abs()) > limit.as_millis() {
+            return Err(RequestError::WrongStamp { offset_ms, time_ms });
+        }
+        write.now = WallTime(time_ms);
+        if let Some(limit) = clocks.stamp_limit(now) {
+            write.now = write.now.min(limit);
+            issued.stamp = issued.stamp.min(Stamp::next(limit, Stamp::ZERO));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,39 @@
+//! The stamp of a last-writer-wins write, and the stamp to which a write loses (rule 8).
+
+use super::command::ClientWrite;
+use crate::failpoints::{self, PlantedBug};
+use crate::version::{Record, RequestId, Stamp, Value};
+
+/// A put exceeds every stamp that its context covers. A delete with a context removes the values it covers and nothing
+/// newer, so it gets their stamp.
+///
+/// The stamp of the record counts only where the client has issued none: a late attempt must lose to later writes.
+pub(super) fn stamp_of(write: &ClientWrite, existing: Stamp) -> Stamp {
+    let seen = write.context.stamp;
+    if write.deletes_what_it_saw() && !failpoints::is_planted(PlantedBug::StampADeleteLikeAPut) {
+        return seen;
+    }
+    if failpoints::is_planted(PlantedBug::StampByTheClockAlone) {
+        return Stamp::next(write.now, Stamp::ZERO);
+    }
+    match write.issued {
+        Some(issued) => issued.stamp.max(Stamp(seen.0.saturating_add(1))),
+        None => Stamp::next(write.now, seen.max(existing)),
+    }
+}
+
+/// Whether a write was outranked, and stamped again since an attempt with this stamp.
+pub(super) fn is_restamped(write: &ClientWrite, earlier: Stamp) -> bool {
+    write.issued.is_some_and(|issued| issued.is_final) && stamp_of(write, Stamp::ZERO) > earlier
+}
+
+/// The stamp of a record's winner, unless that is the write with this stamp, or a delete by a client that has read it.
+pub(super) fn outranking(
+    record: &Record,
+    own: Stamp,
+    is_own: impl Fn(RequestId) -> bool,
+) -> Option<Stamp> {
+    let winner = record.versions().first()?;
+    let deletes_it = winner.value == Value::Tombstone && winner.stamp == own;
+    (!is_own(winner.request) && !deletes_it).then_some(winner.stamp)
+}
