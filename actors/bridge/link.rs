@@ -8,6 +8,7 @@ use bytes::Bytes;
 use cartwheel::config::Config;
 use cartwheel::fixed_settings::FixedSettings;
 use cartwheel::limits::MESSAGE_LEN_MAX;
+use cartwheel::membership::PeerAddresses;
 use cartwheel::message::clock::ClockQuery;
 use cartwheel::message::frame::HEADER_LEN;
 use cartwheel::message::{Kind, Message, encode};
@@ -67,7 +68,7 @@ type Answer = oneshot::Receiver<Result<Bytes, CallError>>;
 /// The sending side of one connection to one peer. A `LinkActor` keeps it connected.
 pub struct Link {
     pub(super) peer: NodeId,
-    address: Mutex<String>,
+    addresses: Mutex<PeerAddresses>,
     pub(super) lane: u16,
     pub(super) identity: PeerIdentity,
     pub(super) options: LinkOptions,
@@ -93,14 +94,14 @@ impl Link {
     /// A link that is not up yet.
     pub fn new(
         peer: NodeId,
-        address: String,
+        addresses: &[&str],
         lane: u16,
         identity: PeerIdentity,
         options: LinkOptions,
     ) -> Arc<Self> {
         Arc::new(Self {
             peer,
-            address: Mutex::new(address),
+            addresses: Mutex::new(PeerAddresses::new(addresses)),
             lane,
             identity,
             options,
@@ -117,18 +118,22 @@ impl Link {
         self.peer
     }
 
-    /// The address at which it is reached.
+    /// The address at which it is reached, or tried next.
     pub fn address(&self) -> String {
-        let address = self.address.lock();
-        address.unwrap_or_else(PoisonError::into_inner).clone()
+        self.addresses().current().to_owned()
     }
 
-    /// Connects to another address, if it is one.
-    pub(super) fn go_to(&self, address: &str) {
-        let mut own = self.address.lock().unwrap_or_else(PoisonError::into_inner);
-        if *own != address {
-            address.clone_into(&mut own);
-            drop(own);
+    pub(super) fn addresses(&self) -> MutexGuard<'_, PeerAddresses> {
+        self.addresses
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Takes the addresses that are known of the peer now, and connects to another one if it has to.
+    pub(super) fn go_to(&self, addresses: &[&str]) {
+        let is_up = self.is_up();
+        let has_moved = self.addresses().replace(addresses, is_up);
+        if has_moved {
             self.disconnect();
         }
     }
@@ -139,9 +144,9 @@ impl Link {
         self.disconnect();
     }
 
-    /// Whether it is still meant to go to this address.
-    pub(super) fn goes_to(&self, address: &str) -> bool {
-        !self.has_ended() && self.address() == address
+    /// Notes the address of a new connection. Returns whether the link is still meant to go there.
+    pub(super) fn reached(&self, address: &str) -> bool {
+        !self.has_ended() && self.addresses().reached(address)
     }
 
     /// Whether it has ended for good.

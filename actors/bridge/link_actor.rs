@@ -122,7 +122,9 @@ impl LinkTask {
         let (mut logged, mut logged_refusal) = (false, false);
         while !self.link.has_ended() {
             let address = self.link.address();
-            let error = match self.connect(&address).await {
+            let connected = self.connect(&address).await;
+            let has_another = connected.is_err() && self.link.addresses().failed(&address);
+            let error = match connected {
                 Ok((stream, welcome)) => {
                     tracing::info!(peer = %self.link.peer, lane = self.link.lane, "link up");
                     wait = self.link.options.reconnect_min;
@@ -143,8 +145,11 @@ impl LinkTask {
             // A peer that was down may refuse this node when it comes up.
             let refused = matches!(error, LinkError::Refused(_));
             if !logged || (refused && !logged_refusal) {
-                tracing::warn!(peer = %self.link.peer, lane = self.link.lane, %error, "link down");
+                tracing::warn!(peer = %self.link.peer, lane = self.link.lane, %error, %address, "link down");
                 (logged, logged_refusal) = (true, refused);
+            }
+            if has_another {
+                continue;
             }
             // Half of the wait is random, so that nodes that lost a peer together don't reconnect
             // together.
@@ -216,7 +221,7 @@ impl LinkTask {
             calls: PendingCalls::default(),
             incarnation: welcome.incarnation,
         });
-        if !self.link.goes_to(address) {
+        if !self.link.reached(address) {
             // That was decided while it connected.
             outbox.close();
         }

@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cartwheel::membership::{MemberList, linked_peers};
+use cartwheel::membership::{MemberList, NamedBySeeds, linked_peers};
 use cartwheel::node::{NodeId, ShardId};
 use cartwheel::ring::Ring;
 
@@ -25,8 +25,10 @@ pub struct LinkKeeper {
     pub identity: PeerIdentity,
     /// The timeouts of new links.
     pub options: LinkOptions,
-    /// The addresses of the other founding members, and of those that the seed has named.
+    /// The addresses of the other founding members.
     pub configured: BTreeMap<NodeId, String>,
+    /// The addresses that the seeds have named.
+    pub named: NamedBySeeds,
     /// The owners of data.
     pub ring: Snapshot<Ring>,
     /// Starts the actor of a new link on a shard: the first of its lane.
@@ -40,29 +42,35 @@ impl LinkKeeper {
         let owners = ring.layout().members().iter();
         let owners = owners.filter(|owner| !ring.layout().lineage().has_lost(owner.node));
         let owners = owners.map(|owner| (owner.node, owner.bridge.as_str()));
-        let owners = owners.collect();
-        let peers = linked_peers(self.identity.node, members, owners, &self.configured);
+        let owners: BTreeMap<NodeId, &str> = owners.collect();
+        let peers = linked_peers(
+            self.identity.node,
+            members,
+            &owners,
+            &self.configured,
+            &self.named,
+        );
         for (number, lane) in (0..).zip(self.links.lanes()) {
             self.follow_in(number, lane, &peers);
         }
     }
 
-    fn follow_in(&self, number: u16, lane: &Snapshot<Lane>, peers: &BTreeMap<NodeId, &str>) {
+    fn follow_in(&self, number: u16, lane: &Snapshot<Lane>, peers: &BTreeMap<NodeId, Vec<&str>>) {
         let present = lane.current();
         for (peer, link) in &*present {
             match peers.get(peer) {
-                Some(address) => link.go_to(address),
+                Some(addresses) => link.go_to(addresses),
                 None => link.end(),
             }
         }
         if present.keys().eq(peers.keys()) {
             return;
         }
-        let link = |(peer, address): (&NodeId, &&str)| {
+        let link = |(peer, addresses): (&NodeId, &Vec<&str>)| {
             let known = present.get(peer).cloned();
             (
                 *peer,
-                known.unwrap_or_else(|| self.link(*peer, address, number)),
+                known.unwrap_or_else(|| self.link(*peer, addresses, number)),
             )
         };
         let links: Lane = peers.iter().map(link).collect();
@@ -74,8 +82,7 @@ impl LinkKeeper {
             .for_each(|link| (self.start)(ShardId(number), link));
     }
 
-    fn link(&self, peer: NodeId, address: &str, lane: u16) -> Arc<Link> {
-        let (address, identity) = (address.to_owned(), self.identity.clone());
-        Link::new(peer, address, lane, identity, self.options)
+    fn link(&self, peer: NodeId, addresses: &[&str], lane: u16) -> Arc<Link> {
+        Link::new(peer, addresses, lane, self.identity.clone(), self.options)
     }
 }

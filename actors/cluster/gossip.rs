@@ -138,10 +138,10 @@ impl GossipActor {
     }
 
     /// Connects to the members that the seed has named.
-    fn meet(&mut self, members: Vec<(NodeId, String)>) {
+    fn meet(&mut self, seed: &Seed, members: Vec<(NodeId, String)>) {
         let joining = |(node, _): &(NodeId, _)| Member::new(*node, MemberState::Joining);
         self.gossip.merge(members.iter().map(joining).collect());
-        self.parts.links.configured.extend(members);
+        self.parts.links.named.insert(seed.address.clone(), members);
         self.share();
     }
 
@@ -174,8 +174,9 @@ impl Actor for GossipActor {
     fn started(&mut self, context: &mut Self::Context) {
         context.run_later(self.parts.round, Self::round);
         if let Some(seed) = self.parts.seed.clone() {
-            let named = wrap_future(seed.members());
-            context.spawn(named.map(|members, actor: &mut Self, _| actor.meet(members)));
+            let named = wrap_future(seed.clone().members());
+            context
+                .spawn(named.map(move |members, actor: &mut Self, _| actor.meet(&seed, members)));
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use cartwheel::membership::NamedBySeeds;
 use cartwheel::node::ShardId;
 
 use super::millis;
@@ -27,6 +28,7 @@ impl NodeParts {
             configured: founding
                 .map(|member| (member.id, member.bridge.clone()))
                 .collect(),
+            named: NamedBySeeds::new(),
             ring: self.ring.clone(),
             start: self.link_start(),
         }

@@ -3,45 +3,71 @@
 use std::collections::BTreeMap;
 
 use super::list::MemberList;
-use super::member::Member;
+use super::member::Profile;
 use crate::node::NodeId;
 
-/// The peers that a node keeps links to, with their addresses: the owners of data, whatever their state, and all
-/// members that were not removed.
+/// The members that each seed has named last, with their addresses for nodes.
+pub type NamedBySeeds = BTreeMap<String, Vec<(NodeId, String)>>;
+
+/// The peers that a node keeps links to: the owners of data, whatever their state, and all members that were not
+/// removed. Each has one address or more, the likeliest first.
 ///
 /// `owners` have the addresses of the layout, and `configured` those of the founding members.
 pub fn linked_peers<'a>(
     own: NodeId,
     members: &'a MemberList,
-    owners: BTreeMap<NodeId, &'a str>,
+    owners: &BTreeMap<NodeId, &'a str>,
     configured: &'a BTreeMap<NodeId, String>,
-) -> BTreeMap<NodeId, &'a str> {
-    let mut peers = owners;
-    for member in members.iter() {
-        let is_removed = members.is_lost(member.node);
-        let is_linked = !is_removed || peers.contains_key(&member.node);
-        if let Some(address) = address(member, configured).filter(|_| is_linked) {
-            peers.insert(member.node, address);
+    named: &'a NamedBySeeds,
+) -> BTreeMap<NodeId, Vec<&'a str>> {
+    let listed = members.iter().map(|member| member.node);
+    let listed = listed.filter(|node| !members.is_lost(*node));
+    let mut peers = BTreeMap::new();
+    for node in listed.chain(owners.keys().copied()) {
+        let published = members
+            .get(node)
+            .and_then(|member| member.published.as_ref());
+        let named = named.values().flatten().filter(|(peer, _)| *peer == node);
+        let known = addresses(
+            published.map(|published| &published.profile),
+            named.map(|(_, address)| address.as_str()),
+            configured.get(&node).map(String::as_str),
+            owners.get(&node).copied(),
+        );
+        if node != own && !known.is_empty() {
+            peers.insert(node, known);
         }
     }
-    peers.remove(&own);
     peers
 }
 
-/// A configured address counts before a published one, unless the member says otherwise: behind address translation
-/// each node may need its own.
-fn address<'a>(member: &'a Member, configured: &'a BTreeMap<NodeId, String>) -> Option<&'a str> {
-    let published = member.published.as_ref().map(|own| &own.profile);
-    let own = published.filter(|profile| profile.own_bridge);
-    let own = own.map(|profile| &profile.bridge);
-    own.or_else(|| configured.get(&member.node))
-        .map(String::as_str)
+/// A configured address replaces those that the cluster has stored, unless the member says otherwise: behind address
+/// translation each node may need its own, and a copy of a cluster must not reach the original.
+fn addresses<'a>(
+    profile: Option<&'a Profile>,
+    named: impl Iterator<Item = &'a str>,
+    configured: Option<&'a str>,
+    of_layout: Option<&'a str>,
+) -> Vec<&'a str> {
+    let uses_stored = configured.is_none() || profile.is_some_and(|profile| profile.own_bridge);
+    let published = profile.map(|profile| profile.bridge.as_str());
+    let all = published.filter(|_| uses_stored).into_iter().chain(named);
+    let all = all
+        .chain(configured)
+        .chain(of_layout.filter(|_| uses_stored));
+    let mut distinct = Vec::new();
+    for address in all {
+        if !distinct.contains(&address) {
+            distinct.push(address);
+        }
+    }
+    distinct
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::membership::{Life, MemberState, Profile, ProfileVersion, PublishedProfile};
+    use crate::membership::{Life, Member, MemberState, ProfileVersion, PublishedProfile};
     use crate::node::IncarnationId;
 
     fn member(node: u64, state: MemberState, bridge: &str) -> Member {
@@ -79,17 +105,20 @@ mod tests {
         let founding = (1..=4).map(|node| (NodeId(node), "configured".to_owned()));
         let owners = [2, 5, 9].map(|node| (NodeId(node), "of the layout"));
         let (configured, owners) = (founding.collect(), BTreeMap::from(owners));
-        let peers = linked_peers(NodeId(1), &members, owners, &configured);
+        let named = [(3, "named"), (6, "new"), (7, "named"), (8, "named")];
+        let named = named.map(|(node, address)| (NodeId(node), address.to_owned()));
+        let named = NamedBySeeds::from([("seed".to_owned(), named.to_vec())]);
+        let peers = linked_peers(NodeId(1), &members, &owners, &configured, &named);
         let expected = [
-            (2, "configured"),
-            (3, "configured"),
-            (4, "moved"),
-            (5, "still an owner"),
-            (6, "new"),
-            (7, "old"),
-            (9, "of the layout"),
+            (2, vec!["configured"]),
+            (3, vec!["named", "configured"]),
+            (4, vec!["moved", "configured"]),
+            (5, vec!["still an owner", "of the layout"]),
+            (6, vec!["new"]),
+            (7, vec!["old", "named"]),
+            (9, vec!["of the layout"]),
         ];
-        let expected = expected.map(|(node, address)| (NodeId(node), address));
+        let expected = expected.map(|(node, addresses)| (NodeId(node), addresses));
         assert_eq!(peers, BTreeMap::from(expected));
     }
 }

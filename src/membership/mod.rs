@@ -18,6 +18,7 @@ mod heartbeats;
 mod linked;
 mod list;
 mod member;
+mod peer_addresses;
 mod presence;
 mod wakefulness;
 
@@ -25,10 +26,11 @@ pub use command::{RefusedCommand, check_command, check_given_up, check_replaced}
 pub use contact::Contact;
 pub use gossip::{Gossip, GossipOptions, UnknownMember};
 pub use heartbeats::Beat;
-pub use linked::linked_peers;
+pub use linked::{NamedBySeeds, linked_peers};
 pub use list::{MemberList, MemberVersions};
 pub use member::{
     Life, Member, MemberSettings, MemberState, Profile, ProfileVersion, PublishedProfile,
     StateCommand,
 };
+pub use peer_addresses::PeerAddresses;
 pub use presence::{PHI_DOWN, Presence, Silence};

@@ -28,7 +28,7 @@ fn link() -> Arc<Link> {
         reconnect_min: Duration::from_secs(1),
         reconnect_max: Duration::from_secs(1),
     };
-    Link::new(PEER, "nowhere".to_owned(), 0, identity, options)
+    Link::new(PEER, &["nowhere"], 0, identity, options)
 }
 
 fn connect(link: &Link) {
