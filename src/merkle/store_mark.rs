@@ -148,6 +148,10 @@ impl StoreMark {
 
     /// Takes another store that a peer remembers of this node. One that it has never heard of may be its successor.
     fn check_other(&mut self, store: StoreId) -> bool {
+        // The peer has meant the node that had this address before.
+        if self.peers.values().any(|age| age.store == store) {
+            return false;
+        }
         let trusts = failpoints::is_planted(PlantedBug::TrustAReplacedStore);
         let is_earlier = self.replaced.contains(&store);
         if !is_earlier {
@@ -269,6 +273,15 @@ mod tests {
         assert_eq!(mark.of(peer), Some(restarted));
         let store = StoreId(2);
         assert!(mark.hear(peer, StoreAge { store, ..early }), "a new disk");
+    }
+
+    #[test]
+    fn a_handshake_that_is_meant_for_another_node_begins_no_rebuild() {
+        let (mut mark, age) = grown(StoreMark::default(), 1, 5);
+        let store = StoreId(2);
+        let of_peer = StoreAge { store, ..age };
+        mark.hear(NodeId(2), of_peer);
+        assert!(!mark.check(of_peer) && mark.is_complete);
     }
 
     #[test]
