@@ -1,4 +1,4 @@
-//! The first contact of a node with a running cluster: it asks one member for all others, as a client does.
+//! A seed: a node asks this member for the addresses of all others, as a client does.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -50,8 +50,8 @@ pub struct GossipParts {
     pub snapshot: Snapshot<Gossip>,
     /// Opens links to new members.
     pub links: LinkKeeper,
-    /// Names the members at first, if the configuration does not.
-    pub seed: Option<Seed>,
+    /// Name the members at the start, and while a link is down.
+    pub seeds: Vec<Seed>,
 }
 
 /// Exchanges the member list with the peers.
@@ -137,6 +137,28 @@ impl GossipActor {
         context.spawn(wrap_future(push));
     }
 
+    /// Asks a seed until it replies.
+    fn ask(seed: Seed, context: &mut Context<Self>) {
+        let named = wrap_future(seed.clone().members());
+        context.spawn(named.map(move |members, actor: &mut Self, context| {
+            actor.meet(&seed, members);
+            Self::ask_when_needed(seed, context);
+        }));
+    }
+
+    /// Asks a seed again once a link is down: the peer may have moved, and no other may be left to tell.
+    fn ask_when_needed(seed: Seed, context: &mut Context<Self>) {
+        context.run_later(seed.pause, move |actor, context| {
+            let peers = &actor.parts.peers;
+            let mut links = peers.nodes().filter_map(|peer| peers.link(peer));
+            if links.all(|link| link.is_up()) {
+                Self::ask_when_needed(seed, context);
+            } else {
+                Self::ask(seed, context);
+            }
+        });
+    }
+
     /// Connects to the members that the seed has named.
     fn meet(&mut self, seed: &Seed, members: Vec<(NodeId, String)>) {
         let joining = |(node, _): &(NodeId, _)| Member::new(*node, MemberState::Joining);
@@ -173,10 +195,8 @@ impl Actor for GossipActor {
 
     fn started(&mut self, context: &mut Self::Context) {
         context.run_later(self.parts.round, Self::round);
-        if let Some(seed) = self.parts.seed.clone() {
-            let named = wrap_future(seed.clone().members());
-            context
-                .spawn(named.map(move |members, actor: &mut Self, _| actor.meet(&seed, members)));
+        for seed in self.parts.seeds.clone() {
+            Self::ask(seed, context);
         }
     }
 }

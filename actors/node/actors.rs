@@ -111,7 +111,7 @@ impl NodeParts {
             round: millis(self.options.config.gossip.round_ms),
             snapshot: self.members.snapshot.clone(),
             links,
-            seed: self.seed(),
+            seeds: self.seeds(),
         })
     }
 

@@ -34,17 +34,17 @@ impl NodeParts {
         }
     }
 
-    /// The node that names the members, if the configuration has one.
-    pub fn seed(&self) -> Option<Seed> {
+    /// The nodes that name the members.
+    pub fn seeds(&self) -> Vec<Seed> {
         let config = &self.options.config;
-        let address = Some(config.node.seed.clone()).filter(|address| !address.is_empty());
-        Some(Seed {
-            address: address?,
+        let seeds = config.seeds().map(|address| Seed {
+            address: address.to_owned(),
             cluster: config.cluster.id,
             node: config.node.id,
             network: Arc::clone(&self.options.runtime.network),
             pause: millis(config.links.reconnect_max_ms),
-        })
+        });
+        seeds.collect()
     }
 
     /// Starts the actor of a link on its shard.

@@ -40,7 +40,7 @@ impl CheckConfig {
         let mut sources = Sources::default();
         sources.file(&self.file)?;
         sources.environment(crate::configuration::variables())?;
-        let (config, ..) = node::load(sources, extensions)?;
+        let (config, ..) = node::load(sources, extensions, node::Asking::Once)?;
         let report = self.report(&config);
         Ok(output::show(format, &report, as_text)?)
     }

@@ -64,7 +64,7 @@ impl Salvage {
         format: Option<Format>,
         extensions: &[Extension],
     ) -> Result<(), Failure> {
-        let (config, memory, _) = node::load(self.sources()?, extensions)?;
+        let (config, memory, _) = node::load(self.sources()?, extensions, node::Asking::Once)?;
         let store = LostStore::open(&config, memory, self.accept_lost_writes)?;
         let (buckets, mut report) = (store.buckets()?, Report::new(format));
         connection::block_on(async {

@@ -16,7 +16,7 @@ use crate::configuration::{self, ConfigurationError, Setting, Sources};
 use crate::failure::Failure;
 use crate::node::restart;
 use crate::node::{
-    Host, LogFormat, NodeStore, ServeError, StopReason, Stopping, divide_open_files, load,
+    Asking, Host, LogFormat, NodeStore, ServeError, StopReason, Stopping, divide_open_files, load,
     start_logs,
 };
 use crate::output::{self, Format};
@@ -34,10 +34,10 @@ pub struct Serve {
     /// Directory of the store (node.data_dir)
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     data: Option<String>,
-    /// Client address of a node in the running cluster that this one joins, as HOST:PORT (node.seed). Of the
-    /// cluster's settings this node then needs only cluster.secret
-    #[arg(long, value_name = "ADDRESS")]
-    seed: Option<String>,
+    /// Client address of a node of the running cluster, as HOST:PORT (node.seed); may be repeated. A new node
+    /// waits until one replies, and of the cluster's settings needs only cluster.secret
+    #[arg(long = "seed", value_name = "ADDRESS", value_delimiter = ',')]
+    seeds: Vec<String>,
     /// Allow addresses other than loopback, although traffic is not encrypted (listen.insecure)
     #[arg(long)]
     insecure: bool,
@@ -67,8 +67,8 @@ struct Serving {
 
 impl Serve {
     pub fn run(self, format: Option<Format>, extensions: Vec<Extension>) -> Result<(), Failure> {
-        let (mut config, memory, contact) = load(self.sources()?, &extensions)?;
         start_logs(self.log);
+        let (mut config, memory, contact) = load(self.sources()?, &extensions, Asking::Patiently)?;
         let files = divide_open_files(&FileNeeds {
             connections_max: config.clients.connections_max,
             members: config.cluster.members.len(),
@@ -112,8 +112,8 @@ impl Serve {
         if let Some(data) = &self.data {
             sources.setting("--data", "node.data_dir", data)?;
         }
-        if let Some(seed) = &self.seed {
-            sources.setting("--seed", "node.seed", seed)?;
+        if !self.seeds.is_empty() {
+            sources.setting("--seed", "node.seed", &self.seeds.join(","))?;
         }
         if self.insecure {
             sources.setting("--insecure", "listen.insecure", "true")?;

@@ -3,7 +3,7 @@
 use cartwheel::config::{Config, MemoryParts};
 use cartwheel_actors::extension::{Extension, ExtensionError, check};
 
-use super::{FirstContact, ServeError, present_memory};
+use super::{Asking, FirstContact, ServeError, present_memory};
 use crate::configuration::Sources;
 use crate::failure::Failure;
 
@@ -11,8 +11,9 @@ use crate::failure::Failure;
 pub fn load(
     mut sources: Sources,
     extensions: &[Extension],
+    asking: Asking,
 ) -> Result<(Config, MemoryParts, Option<FirstContact>), Failure> {
-    let contact = FirstContact::complete(&mut sources)?;
+    let contact = FirstContact::complete(&mut sources, asking)?;
     let (config, memory) = validate(&sources, extensions)?;
     contact
         .iter()

@@ -3,18 +3,32 @@
 //! It asks the seed at its first start, and keeps the reply beside its data: later starts need no other node.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-use cartwheel::config::Config;
+use cartwheel::config::{Config, listed};
 use cartwheel::message::client::{Founding, FoundingDescription, MemberDescription};
-use cartwheel_client::Client;
+use cartwheel_client::{Client, Error};
+use tokio::time::sleep;
 
-use super::ServeError;
+use super::serve_error::ServeError;
+use super::stop::Stopping;
 use crate::configuration::Sources;
 use crate::failure::Failure;
 use crate::{connection, files};
 
 /// The file in the data directory.
 const FILE: &str = "founding.toml";
+
+/// The time between two attempts to reach the seeds.
+const PAUSE: Duration = Duration::from_millis(500);
+
+/// How often seeds are asked that can't be reached.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Asking {
+    Once,
+    /// Until one replies or a signal arrives: containers start in any order.
+    Patiently,
+}
 
 /// The reply of a seed, which is not saved yet.
 pub struct FirstContact {
@@ -25,7 +39,7 @@ pub struct FirstContact {
 
 impl FirstContact {
     /// Adds the cluster's settings to a configuration without members. `None` if no seed had to be asked.
-    pub fn complete(sources: &mut Sources) -> Result<Option<Self>, Failure> {
+    pub fn complete(sources: &mut Sources, asking: Asking) -> Result<Option<Self>, Failure> {
         if sources.has("cluster.members") {
             return Ok(None);
         }
@@ -38,7 +52,7 @@ impl FirstContact {
         let Some(seed) = sources.of_node("seed") else {
             return Ok(None);
         };
-        let founding = ask(&seed)?;
+        let founding = connection::block_on(ask(&seed, asking))?;
         sources.text(Path::new(&seed), &as_toml(&founding))?;
         sources.lower_last();
         Ok(Some(Self {
@@ -79,23 +93,42 @@ impl FirstContact {
     }
 }
 
-fn ask(seed: &str) -> Result<FoundingDescription, Failure> {
-    let asked = async {
-        Client::builder()
-            .endpoints([seed])
-            .build()
-            .await?
-            .ask(&Founding)
-            .await
-    };
-    let failed = |cause| {
-        ServeError::Seed {
-            seed: seed.to_owned(),
-            cause: Box::new(cause),
+async fn ask(seeds: &str, asking: Asking) -> Result<FoundingDescription, Failure> {
+    let mut asked = ask_once(seeds).await;
+    if asking == Asking::Patiently && is_unanswered(&asked) {
+        // The first process of a container ignores signals that it has no handler for.
+        let mut stopping = Stopping::new().map_err(ServeError::from)?;
+        if let Err(error) = &asked {
+            tracing::warn!(seeds, %error, "waiting for a seed to tell the settings of the cluster");
         }
-        .into()
-    };
-    connection::block_on(async { asked.await.map_err(failed) })
+        while is_unanswered(&asked) {
+            let again = async {
+                sleep(PAUSE).await;
+                ask_once(seeds).await
+            };
+            asked = tokio::select! {
+                biased;
+                _ = stopping.reason() => break,
+                reply = again => reply,
+            };
+        }
+    }
+    asked.map_err(|cause| {
+        let (seed, cause) = (seeds.to_owned(), Box::new(cause));
+        Failure::from(ServeError::Seed { seed, cause })
+    })
+}
+
+async fn ask_once(seeds: &str) -> Result<FoundingDescription, Error> {
+    let client = Client::builder().endpoints(listed(seeds)).build().await?;
+    client.ask(&Founding).await
+}
+
+fn is_unanswered(asked: &Result<FoundingDescription, Error>) -> bool {
+    matches!(
+        asked,
+        Err(Error::Unreachable { .. } | Error::TimedOut { .. })
+    )
 }
 
 fn as_toml(founding: &FoundingDescription) -> String {

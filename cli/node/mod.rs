@@ -12,7 +12,7 @@ mod stop;
 mod store;
 
 pub use configuration::load;
-pub use first_contact::{FirstContact, members_as_toml};
+pub use first_contact::{Asking, FirstContact, members_as_toml};
 pub use host::Host;
 pub use logs::{LogFormat, start_logs};
 use memory::present_memory;

@@ -12,6 +12,13 @@ pub fn is_address(text: &str) -> bool {
     is_port(port) && (is_name(host) || text.parse::<SocketAddrV6>().is_ok())
 }
 
+/// The entries of a list of addresses with commas between them.
+pub fn listed(text: &str) -> impl Iterator<Item = &str> {
+    text.split(',')
+        .map(str::trim)
+        .filter(|entry| !entry.is_empty())
+}
+
 fn is_port(text: &str) -> bool {
     let digits = text.bytes().all(|byte| byte.is_ascii_digit());
     digits && text.parse::<u16>().is_ok_and(|port| port > 0)

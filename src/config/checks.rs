@@ -94,7 +94,6 @@ fn public_addresses(config: &Config) -> impl Iterator<Item = (String, &str)> {
     let own = [
         ("node.client".to_owned(), config.public_client()),
         ("node.bridge".to_owned(), config.public_bridge()),
-        ("node.seed".to_owned(), &config.node.seed),
     ];
     let members = config.cluster.members.iter().enumerate();
     let members = members.flat_map(|(index, member)| {
@@ -104,7 +103,8 @@ fn public_addresses(config: &Config) -> impl Iterator<Item = (String, &str)> {
             (key("bridge"), member.bridge.as_str()),
         ]
     });
-    members.chain(own)
+    let seeds = config.seeds().map(|seed| ("node.seed".to_owned(), seed));
+    members.chain(own).chain(seeds)
 }
 
 /// A peer that connects to 0.0.0.0 reaches its own machine.

@@ -23,7 +23,7 @@ mod text_settings;
 
 use crate::node::NodeId;
 
-pub use address::is_address;
+pub use address::{is_address, listed};
 pub use error::ConfigError;
 pub use memory::{MemoryBudget, MemoryError, MemoryParts};
 pub use overlay::setting_from_text;
@@ -61,6 +61,11 @@ impl Config {
     pub fn peers(&self) -> impl Iterator<Item = &Member> {
         let own = self.node.id;
         self.cluster.members.iter().filter(move |m| m.id != own)
+    }
+
+    /// The addresses for clients of the nodes that this one asks for the members.
+    pub fn seeds(&self) -> impl Iterator<Item = &str> {
+        listed(&self.node.seed)
     }
 
     /// The ids of the founding members.

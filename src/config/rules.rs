@@ -4,6 +4,7 @@ use std::fmt;
 
 use toml::Value;
 
+use super::address::listed;
 use super::memory::{BYTES_MIN, MemoryBudget, PERCENT_MAX};
 use super::{hex, is_address};
 use crate::limits::{CAPACITY_MAX, CLIENT_FRAME_LEN_MAX, ZONE_LEN_MAX};
@@ -56,6 +57,8 @@ pub enum Rule {
     Address,
     /// host:port, or empty.
     AddressOrEmpty,
+    /// Any number of host:port, with commas between them.
+    Addresses,
     /// One of these words.
     OneOf(&'static [&'static str]),
     /// true or false.
@@ -71,7 +74,7 @@ pub(super) const RULES: [(&str, Rule); 45] = [
     ("node.id", Rule::Between(1, i64::MAX)),
     ("node.client", Rule::AddressOrEmpty),
     ("node.bridge", Rule::AddressOrEmpty),
-    ("node.seed", Rule::AddressOrEmpty),
+    ("node.seed", Rule::Addresses),
     ("node.zone", Rule::Text(ZONE_LEN_MAX)),
     ("node.capacity", Rule::Between(1, CAPACITY_MAX as i64)),
     ("node.data_dir", Rule::Path),
@@ -169,6 +172,7 @@ impl Rule {
             (Self::Text(most), Value::String(text)) => text.len() <= most,
             (Self::Address, Value::String(text)) => is_address(text),
             (Self::AddressOrEmpty, Value::String(text)) => text.is_empty() || is_address(text),
+            (Self::Addresses, Value::String(text)) => listed(text).all(is_address),
             (Self::OneOf(words), Value::String(text)) => words.contains(&text.as_str()),
             (Self::Flag, Value::Boolean(_)) => true,
             (Self::Members, Value::Array(members)) => (1..=MEMBERS_MAX).contains(&members.len()),
@@ -211,6 +215,9 @@ impl fmt::Display for Rule {
             Self::AddressOrEmpty => {
                 out.write_str("an address as host:port or [IPv6]:port, or empty")
             }
+            Self::Addresses => out.write_str(
+                "addresses as host:port or [IPv6]:port with commas between them, or empty",
+            ),
             Self::OneOf(words) => write!(out, "one of {}", words.join(", ")),
             Self::Flag => out.write_str("true or false"),
             Self::SectionOfAnExtension => out.write_str("a section of its own, [extensions.NAME]"),

@@ -52,7 +52,7 @@ pub struct NodeSection {
     pub client: String,
     /// Its address for other nodes; see [`Config::public_bridge`].
     pub bridge: String,
-    /// The address for clients of a node in the cluster that it joins; empty if the founding members are enough.
+    /// Its seeds, with commas between them; see [`Config::seeds`].
     pub seed: String,
     /// Its zone.
     pub zone: String,

@@ -366,3 +366,12 @@ fn an_address_for_others_names_a_machine() {
         );
     }
 }
+
+#[test]
+fn a_node_may_have_several_seeds_of_which_each_is_checked() {
+    let config = with(&[("node.seed", "127.0.0.1:1, [::1]:2".into())]).unwrap();
+    let seeds: Vec<&str> = config.seeds().collect();
+    assert_eq!(seeds, ["127.0.0.1:1", "[::1]:2"]);
+    assert!(refusal("node.seed", "127.0.0.1:1,nowhere").contains("with commas"));
+    assert!(refusal("node.seed", "127.0.0.1:1,10.0.0.1:1").contains("not a loopback"));
+}

@@ -253,6 +253,16 @@ impl Cluster {
             .unwrap()
     }
 
+    /// Waits until a node has logged a text.
+    pub async fn logs(&mut self, node: u16, text: &str) {
+        let began = Instant::now();
+        while !self.logged(node).contains(text) {
+            let may_log = self.runs(node) && began.elapsed() < START_WAIT;
+            assert!(may_log, "no {text:?} in: {}", self.logged(node));
+            sleep(Duration::from_millis(10)).await;
+        }
+    }
+
     /// What a node has written to its log.
     pub fn logged(&self, node: u16) -> String {
         std::fs::read_to_string(self.log_file(node)).unwrap()

@@ -5,6 +5,7 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod addresses;
 mod bad_input;
 mod bench;
 mod blocked_extension;
