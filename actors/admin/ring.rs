@@ -1,5 +1,8 @@
 //! Requests for the ring: members, owners, and the location of a key.
 
+use std::sync::Arc;
+
+use cartwheel::config::{self, Config};
 use cartwheel::key::KeyHash;
 use cartwheel::layout::{Layout, Member};
 use cartwheel::message::client::{
@@ -8,26 +11,42 @@ use cartwheel::message::client::{
 use cartwheel::ring::Ring;
 
 use crate::bridge::Router;
-use crate::cluster::KnownBuckets;
+use crate::cluster::{KnownBuckets, Members};
+
+/// The sources of addresses that are newer than those of the last commit.
+struct Addresses {
+    members: Members,
+    founding: Vec<config::Member>,
+}
 
 /// Adds the handlers of `Ring` and `Locate`.
-pub fn routes(router: &mut Router, buckets: &KnownBuckets) {
-    let snapshot = buckets.ring.clone();
+pub fn routes(router: &mut Router, buckets: &KnownBuckets, members: &Members, config: &Config) {
+    let addresses = Arc::new(Addresses {
+        members: members.clone(),
+        founding: config.cluster.members.clone(),
+    });
+    let (snapshot, own) = (buckets.ring.clone(), Arc::clone(&addresses));
     router.route(move |_: RingRequest| {
-        let ring = snapshot.current();
-        async move { Ok(describe(&ring)) }
+        let (ring, addresses) = (snapshot.current(), Arc::clone(&own));
+        async move { Ok(describe(&ring, &addresses)) }
     });
     let buckets = buckets.clone();
     router.route(move |request: Locate| {
-        let buckets = buckets.clone();
-        async move { locate(&*buckets.ring_of(&request.bucket).await?, &request) }
+        let (buckets, addresses) = (buckets.clone(), Arc::clone(&addresses));
+        async move {
+            locate(
+                &*buckets.ring_of(&request.bucket).await?,
+                &request,
+                &addresses,
+            )
+        }
     });
 }
 
-fn describe(ring: &Ring) -> RingDescription {
+fn describe(ring: &Ring, addresses: &Addresses) -> RingDescription {
     let layout = ring.layout();
     let members = layout.members().iter();
-    let members = members.map(|member| describe_member(layout, member));
+    let members = members.map(|member| describe_member(layout, member, addresses));
     let owners = layout.preference_lists().iter().map(|list| list.to_vec());
     RingDescription {
         epoch: layout.view().epoch,
@@ -37,21 +56,28 @@ fn describe(ring: &Ring) -> RingDescription {
     }
 }
 
-fn describe_member(layout: &Layout, member: &Member) -> MemberDescription {
+fn describe_member(layout: &Layout, member: &Member, addresses: &Addresses) -> MemberDescription {
+    let gossip = addresses.members.current();
+    let founder = addresses.founding.iter().find(|own| own.id == member.node);
+    let (client, bridge) = match (gossip.addressed(member.node), founder) {
+        (Some(profile), _) => (&profile.client, &profile.bridge),
+        (None, Some(founder)) => (&founder.client, &founder.bridge),
+        (None, None) => (&member.client, &member.bridge),
+    };
     MemberDescription {
         node: member.node,
-        client: member.client.clone(),
-        bridge: member.bridge.clone(),
+        client: client.clone(),
+        bridge: bridge.clone(),
         zone: layout.zone(member.node).to_owned(),
     }
 }
 
-fn locate(ring: &Ring, request: &Locate) -> Result<Located, RequestError> {
+fn locate(ring: &Ring, request: &Locate, addresses: &Addresses) -> Result<Located, RequestError> {
     let target = ring.locate(&request.bucket, &request.key)?;
     let owners = target.owners().iter();
     let layout = ring.layout();
     let members = owners.filter_map(|owner| layout.member(*owner));
-    let members = members.map(|member| describe_member(layout, member));
+    let members = members.map(|member| describe_member(layout, member, addresses));
     Ok(Located {
         hash: KeyHash::of(target.bucket.id, &request.key).0,
         partition: target.partition().0,

@@ -49,7 +49,8 @@ impl Routes<'_> {
         let lists = Arc::default();
         self.lists(&lists).routes(&mut router);
         self.status(lists).routes(&mut router);
-        ring_routes(&mut router, &self.shards.unknown.buckets);
+        let buckets = &self.shards.unknown.buckets;
+        ring_routes(&mut router, buckets, &self.members, &self.options.config);
         founding_routes(&mut router, &self.options.config);
         layouts.routes(&mut router);
         let node = self.identity.node;

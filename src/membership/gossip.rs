@@ -124,6 +124,13 @@ impl Gossip {
         }
     }
 
+    /// The profile that a member has published last, if its addresses count before configured ones. Those that it had
+    /// from `cluster.members` don't until it is heard: the operator may have changed that list since they were saved.
+    pub fn addressed(&self, node: NodeId) -> Option<&Profile> {
+        let profile = &self.list.get(node)?.published.as_ref()?.profile;
+        (profile.own_bridge || self.beat(node).is_some()).then_some(profile)
+    }
+
     /// The rounds since the start.
     pub fn rounds(&self) -> u64 {
         self.rounds
