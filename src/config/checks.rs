@@ -37,21 +37,12 @@ fn check_members_differ(config: &Config) -> Result<(), ConfigError> {
     Ok(())
 }
 
-/// The addresses that the node says itself are not those of a founding member either.
+/// Those of other founding members may be free by now: `cluster.members` says where the cluster began.
 fn check_own_addresses(config: &Config) -> Result<(), ConfigError> {
-    let others = config.peers();
-    let mut taken: BTreeSet<&str> = others
-        .flat_map(|peer| [peer.client.as_str(), &peer.bridge])
-        .collect();
-    let own = [
-        ("node.client", config.public_client()),
-        ("node.bridge", config.public_bridge()),
-    ];
-    for (key, address) in own {
-        if !taken.insert(address) {
-            let (key, value) = (key.to_owned(), format!("{address:?}"));
-            return Err(ConfigError::Repeated { key, value });
-        }
+    let address = config.public_bridge();
+    if address == config.public_client() {
+        let (key, value) = ("node.bridge".to_owned(), format!("{address:?}"));
+        return Err(ConfigError::Repeated { key, value });
     }
     Ok(())
 }

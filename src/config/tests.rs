@@ -263,7 +263,7 @@ fn a_node_that_is_no_founding_member_needs_addresses_of_its_own() {
     assert_eq!(config.peers().count(), 3);
     let without = joining("127.0.0.1:7430", "").unwrap_err();
     assert!(matches!(without, ConfigError::NoAddress { .. }));
-    let taken = joining("127.0.0.1:7430", "127.0.0.1:7411").unwrap_err();
+    let taken = joining("127.0.0.1:7411", "127.0.0.1:7411").unwrap_err();
     assert_eq!(
         taken.to_string(),
         "node.bridge = \"127.0.0.1:7411\" is used by two members; each needs its own"
@@ -374,4 +374,16 @@ fn a_node_may_have_several_seeds_of_which_each_is_checked() {
     assert_eq!(seeds, ["127.0.0.1:1", "[::1]:2"]);
     assert!(refusal("node.seed", "127.0.0.1:1,nowhere").contains("with commas"));
     assert!(refusal("node.seed", "127.0.0.1:1,10.0.0.1:1").contains("not a loopback"));
+}
+
+#[test]
+fn any_node_may_have_the_addresses_with_which_a_founder_began() {
+    for id in [1, 4] {
+        let config = with(&[
+            ("node.id", id.into()),
+            ("node.client", "127.0.0.1:7410".into()),
+            ("node.bridge", "127.0.0.1:7411".into()),
+        ]);
+        assert_eq!(config.unwrap().bridge_address(), "127.0.0.1:7411");
+    }
 }
