@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use cartwheel::admission::ConnectionLimits;
 use cartwheel::admission::Door;
-use cartwheel::config::Config;
+use cartwheel::config::{Config, is_loopback_by_name};
 use cartwheel::limits::BRIDGE_CONNECTIONS_MAX;
 use cartwheel::node::StoreId;
 
@@ -126,10 +126,17 @@ impl NodeParts {
             .network
             .listen(address.to_owned())
             .await;
-        opened.map_err(|error| {
+        let listener = opened.map_err(|error| {
             let address = address.to_owned();
             StartError::Listen { address, error }
-        })
+        })?;
+        let bound = listener.address();
+        if is_loopback_by_name(address, &bound) {
+            tracing::warn!(
+                "{address} resolves to the loopback address {bound}, which no other machine reaches: correct /etc/hosts, or set listen.client and listen.bridge"
+            );
+        }
+        Ok(listener)
     }
 
     fn accept(&self, listener: Box<dyn Listener>, door: Door) {

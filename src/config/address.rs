@@ -1,6 +1,6 @@
 //! Addresses as host:port, for the configuration and for clients.
 
-use std::net::SocketAddrV6;
+use std::net::{SocketAddr, SocketAddrV6};
 
 /// Whether a text is host:port, with a port from 1 to 65535.
 ///
@@ -17,6 +17,17 @@ pub fn listed(text: &str) -> impl Iterator<Item = &str> {
     text.split(',')
         .map(str::trim)
         .filter(|entry| !entry.is_empty())
+}
+
+/// Whether a listener is on loopback although its configured address does not say so, as with Debian's line
+/// `127.0.1.1 NAME` in `/etc/hosts`.
+pub fn is_loopback_by_name(configured: &str, bound: &str) -> bool {
+    let is_explicit =
+        configured.starts_with("localhost:") || configured.parse::<SocketAddr>().is_ok();
+    !is_explicit
+        && bound
+            .parse::<SocketAddr>()
+            .is_ok_and(|bound| bound.ip().is_loopback())
 }
 
 fn is_port(text: &str) -> bool {
@@ -64,5 +75,13 @@ mod tests {
         ] {
             assert!(!is_address(text), "{text}");
         }
+    }
+
+    #[test]
+    fn a_host_name_that_resolves_to_loopback_is_noticed() {
+        assert!(is_loopback_by_name("db-1:7400", "127.0.1.1:7400"));
+        assert!(!is_loopback_by_name("db-1:7400", "10.0.0.1:7400"));
+        assert!(!is_loopback_by_name("localhost:7400", "127.0.0.1:7400"));
+        assert!(!is_loopback_by_name("[::1]:7400", "[::1]:7400"));
     }
 }

@@ -23,7 +23,7 @@ mod text_settings;
 
 use crate::node::NodeId;
 
-pub use address::{is_address, listed};
+pub use address::{is_address, is_loopback_by_name, listed};
 pub use error::ConfigError;
 pub use memory::{MemoryBudget, MemoryError, MemoryParts};
 pub use overlay::setting_from_text;
