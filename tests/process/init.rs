@@ -2,8 +2,10 @@
 
 use std::fs;
 
-use crate::cluster::Cluster;
-use crate::command::run;
+use cartwheel::config::Config;
+
+use crate::cluster::{Cluster, directory};
+use crate::command::{Ended, program, run};
 
 #[tokio::test]
 async fn nodes_start_with_the_files_of_init_which_never_replaces_one() {
@@ -32,4 +34,16 @@ async fn nodes_start_with_the_files_of_init_which_never_replaces_one() {
     run(&["repair", "now", "--wait", "--endpoint", &members])
         .await
         .ok();
+}
+
+#[tokio::test]
+async fn the_data_directory_of_init_does_not_depend_on_the_working_directory() {
+    let place = directory();
+    let mut init = program();
+    init.args(["cluster", "init", "127.0.0.1:7400"]);
+    init.current_dir(place.path());
+    Ended::from(init.output().await.unwrap()).ok();
+    let text = fs::read_to_string(place.path().join("node-1.toml")).unwrap();
+    let data = Config::from_toml(&text).unwrap().node.data_dir;
+    assert!(data.starts_with('/'), "{data}");
 }

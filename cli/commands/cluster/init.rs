@@ -1,6 +1,6 @@
 //! `cartwheel cluster init`.
 
-use std::path::{Path, PathBuf};
+use std::path::{Path, PathBuf, absolute};
 use std::{fs, io};
 
 use cartwheel::message::client::MemberDescription;
@@ -29,7 +29,9 @@ pub struct Init {
 
 impl Init {
     pub fn run(self, format: Option<Format>) -> Result<(), Failure> {
-        let files = self.files();
+        // A start from another working directory must find the same store.
+        let data = absolute(&self.dir).map_err(|cause| not_created(&self.dir, cause))?;
+        let files = self.files(&data);
         files
             .iter()
             .try_for_each(|(path, text)| check(path, text))?;
@@ -44,7 +46,7 @@ impl Init {
         Ok(output::show(format, &paths, |paths| as_text(paths))?)
     }
 
-    fn files(&self) -> Vec<(PathBuf, String)> {
+    fn files(&self, data: &Path) -> Vec<(PathBuf, String)> {
         let members: Vec<_> = (1..).zip(&self.members).map(member).collect();
         let [id, secret] = rand::random::<[u128; 2]>();
         let (insecure, listed) = (self.insecure, members_as_toml(&members));
@@ -52,7 +54,7 @@ impl Init {
             "[listen]\ninsecure = {insecure}\n\n[cluster]\nid = \"{id:032x}\"\nsecret = \"{secret:032x}\"\n{listed}"
         );
         let file = |MemberDescription { node, .. }| {
-            let data = self.dir.join(node.to_string());
+            let data = data.join(node.to_string());
             let text = format!("[node]\nid = {}\ndata_dir = {data:?}\n\n{shared}", node.0);
             (self.dir.join(format!("{node}.toml")), text)
         };
