@@ -1,6 +1,6 @@
 //! `cartwheel check-config FILE`.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use cartwheel::config::Config;
 use cartwheel_actors::extension::Extension;
@@ -12,11 +12,17 @@ use crate::failure::Failure;
 use crate::node;
 use crate::output::{self, Format};
 
+/// Stands for the reply of a seed, so that all other settings can be checked without one.
+const ANY_CLUSTER: &str = r#"[cluster]
+id = "00000000000000000000000000000001"
+members = [{ id = 1, client = "127.0.0.1:1", bridge = "127.0.0.1:2" }]
+"#;
+
 /// Check a configuration file; an error names the setting and the rule it breaks
 ///
 /// Environment variables (CARTWHEEL_SECTION__KEY) override the file, as in `serve`.
 /// The exit code is 0 if the configuration is valid, else 2. A new node without cluster.members asks its seed
-/// for them: the exit code is 3 if that fails.
+/// for them: the exit code is 3 if that fails. Without a seed, only its own settings are checked.
 #[derive(Debug, Args)]
 pub struct CheckConfig {
     /// Configuration file
@@ -29,7 +35,8 @@ pub struct CheckConfig {
 struct Report {
     file: String,
     node: u64,
-    members: usize,
+    /// Unknown until a new node has asked a seed.
+    members: Option<usize>,
     client: String,
     bridge: String,
     data_dir: String,
@@ -40,16 +47,21 @@ impl CheckConfig {
         let mut sources = Sources::default();
         sources.file(&self.file)?;
         sources.environment(crate::configuration::variables())?;
+        let awaits_seed = node::FirstContact::awaits_seed(&sources);
+        if awaits_seed {
+            sources.text(Path::new("the seed"), ANY_CLUSTER)?;
+            sources.lower_last();
+        }
         let (config, ..) = node::load(sources, extensions, node::Asking::Once)?;
-        let report = self.report(&config);
+        let report = self.report(&config, awaits_seed);
         Ok(output::show(format, &report, as_text)?)
     }
 
-    fn report(&self, config: &Config) -> Report {
+    fn report(&self, config: &Config, awaits_seed: bool) -> Report {
         Report {
             file: self.file.display().to_string(),
             node: config.node.id.0,
-            members: config.cluster.members.len(),
+            members: (!awaits_seed).then_some(config.cluster.members.len()),
             client: config.client_address().to_owned(),
             bridge: config.bridge_address().to_owned(),
             data_dir: config.node.data_dir.clone(),
@@ -58,8 +70,12 @@ impl CheckConfig {
 }
 
 fn as_text(report: &Report) -> String {
+    let cluster = match report.members {
+        Some(members) => format!("of {members} members"),
+        None => "needs --seed at its first start".to_owned(),
+    };
     format!(
-        "{}: ok: node-{} of {} members, client address {}, bridge address {}, data in {}",
-        report.file, report.node, report.members, report.client, report.bridge, report.data_dir
+        "{}: ok: node-{} {cluster}, client address {}, bridge address {}, data in {}",
+        report.file, report.node, report.client, report.bridge, report.data_dir
     )
 }

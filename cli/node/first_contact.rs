@@ -43,7 +43,7 @@ impl FirstContact {
         if sources.has("cluster.members") {
             return Ok(None);
         }
-        let path = Path::new(&sources.of_node("data_dir").unwrap_or_default()).join(FILE);
+        let path = saved_path(sources);
         if path.exists() {
             sources.file(&path)?;
             sources.lower_last();
@@ -60,6 +60,13 @@ impl FirstContact {
             founding,
             path,
         }))
+    }
+
+    /// Whether this is the configuration of a new node that gets its seed only on the command line.
+    pub fn awaits_seed(sources: &Sources) -> bool {
+        let has = |name: &str| sources.of_node(name).is_some();
+        let knows_cluster = sources.has("cluster.members") || saved_path(sources).exists();
+        has("client") && has("bridge") && !has("seed") && !knows_cluster
     }
 
     /// Refuses settings that differ from those of the seed, before a store records them.
@@ -91,6 +98,10 @@ impl FirstContact {
             cause,
         })
     }
+}
+
+fn saved_path(sources: &Sources) -> PathBuf {
+    Path::new(&sources.of_node("data_dir").unwrap_or_default()).join(FILE)
 }
 
 async fn ask(seeds: &str, asking: Asking) -> Result<FoundingDescription, Failure> {

@@ -1,6 +1,7 @@
 //! How a node finds its cluster: seeds, and the files that name them.
 
 use crate::cluster::Cluster;
+use crate::command::run;
 
 #[tokio::test]
 async fn a_new_node_waits_for_one_of_its_seeds() {
@@ -21,4 +22,13 @@ async fn a_signal_ends_the_wait_for_a_seed() {
     cluster.start_node_with(4, &["--seed", &dead]);
     cluster.logs(4, "waiting for a seed").await;
     assert_eq!(cluster.interrupt(4).await, Some(3));
+}
+
+#[tokio::test]
+async fn check_config_takes_the_file_of_a_node_that_will_join() {
+    let mut cluster = Cluster::planned();
+    cluster.plan_node_without_members();
+    let config = cluster.config(4).display().to_string();
+    let report = run(&["check-config", &config]).await.ok();
+    assert!(report.contains("ok: node-4 needs --seed"), "{report}");
 }
