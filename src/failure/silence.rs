@@ -3,7 +3,7 @@
 //!
 //! The link checks four times within its timeout. A peer that is silent at two checks is probed, since a
 //! live one may be busy with a stalled disk or a long message. If it does not reply to the probe either,
-//! it is down.
+//! it is down. An idle link is probed too, but seldom: it may be half open, and would fail its first requests.
 
 use std::time::Duration;
 
@@ -13,10 +13,16 @@ const LOOKS: u32 = 4;
 /// The check that probes the peer, which has half of the timeout to reply.
 const PROBE_AT: u32 = LOOKS / 2;
 
-/// The silence of a peer while requests are outstanding.
+/// The check that probes an idle link: after two minutes by default, before firewalls forget a connection.
+const IDLE_PROBE_AT: u32 = 24 * LOOKS;
+
+/// The silence of a peer.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Silence {
+    /// Checks while requests are outstanding.
     looks: u32,
+    /// Checks while none are.
+    idle_looks: u32,
 }
 
 /// The result of a check.
@@ -39,9 +45,18 @@ impl Silence {
     /// Checks one interval: whether a byte was received in it, and whether a request was outstanding
     /// since its start.
     pub fn look(&mut self, received: bool, outstanding: bool) -> Look {
-        if received || !outstanding {
-            self.looks = 0;
+        if received {
+            *self = Self::default();
             return Look::Wait;
+        }
+        if !outstanding {
+            self.looks = 0;
+            self.idle_looks = (self.idle_looks + 1) % IDLE_PROBE_AT;
+            return if self.idle_looks == 0 {
+                Look::Probe
+            } else {
+                Look::Wait
+            };
         }
         self.looks += 1;
         match self.looks {
@@ -74,5 +89,16 @@ mod tests {
             assert_eq!(silence.look(false, true), Look::Wait);
             assert_eq!(silence.look(false, true), Look::Probe);
         }
+    }
+
+    #[test]
+    fn an_idle_link_is_probed_and_down_without_a_reply() {
+        let mut silence = Silence::default();
+        for _ in 1..IDLE_PROBE_AT {
+            assert_eq!(silence.look(false, false), Look::Wait);
+        }
+        assert_eq!(silence.look(false, false), Look::Probe);
+        let looks = [(); 4].map(|()| silence.look(false, true));
+        assert_eq!(looks[3], Look::Down);
     }
 }
