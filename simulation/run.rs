@@ -15,7 +15,7 @@ use turmoil::Sim;
 
 use crate::clients::{AUDITOR, Auditor, ClientCode, Cluster, Lives, heal_always};
 use crate::cluster::{
-    Configure, GivenUp, Habitat, Machine, MemberLists, Placement, config, live, name,
+    Addresses, Configure, GivenUp, Habitat, Machine, MemberLists, Placement, config, live, name,
 };
 use crate::convergence::{Alone, compare_owners, compare_unread, switch_off};
 use crate::dice::Dice;
@@ -96,6 +96,7 @@ fn cluster(simulation: &Simulation, clients: usize) -> Cluster {
         trace: Trace::default(),
         wires: Wires::default(),
         members: MemberLists::default(),
+        addresses: Addresses::default(),
         progress: Rc::new(Progress::new(clients)),
     }
 }
@@ -162,6 +163,7 @@ fn saboteur(
         given_up: GivenUp::default(),
         may_lose: simulation.may_lose.clone(),
         members: cluster.members.clone(),
+        addresses: cluster.addresses.clone(),
         look_at: Duration::ZERO,
         progress: Rc::clone(&cluster.progress),
     }
@@ -199,6 +201,7 @@ fn nodes(sim: &mut Sim<'static>, simulation: &Simulation, saboteur: &mut Saboteu
             history: saboteur.history.clone(),
             given_up: saboteur.given_up.clone(),
             members: saboteur.members.clone(),
+            addresses: saboteur.addresses.clone(),
         };
         saboteur.habitats.push(habitat.clone());
         sim.host(name(node), move || live(habitat.clone()));

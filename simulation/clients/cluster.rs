@@ -10,7 +10,7 @@ use cartwheel_actors::Members;
 use cartwheel_client::Client;
 
 use super::recorded::{RecordedClient, Recorder};
-use crate::cluster::{MemberLists, client_address, twin_address};
+use crate::cluster::{Addresses, MemberLists, client_address, twin_address};
 use crate::dice::Dice;
 use crate::history::SharedHistory;
 use crate::network::{SimulatedConnect, Wires};
@@ -43,6 +43,7 @@ pub struct Cluster {
     pub(crate) trace: Trace,
     pub(crate) wires: Wires,
     pub(crate) members: MemberLists,
+    pub(crate) addresses: Addresses,
     pub(crate) progress: Rc<Progress>,
 }
 
@@ -81,7 +82,8 @@ impl Cluster {
         retries: u32,
         counts: bool,
     ) -> RecordedClient {
-        let endpoints: Vec<String> = nodes.into_iter().map(client_address).collect();
+        let address = |node| client_address(&self.addresses, node);
+        let endpoints: Vec<String> = nodes.into_iter().map(address).collect();
         let recorder = self.recorder(retries, counts);
         RecordedClient::new(self.connect(&endpoints, retries).await, recorder)
     }

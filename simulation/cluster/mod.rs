@@ -1,5 +1,6 @@
 //! The nodes of a run: real ones, with everything around them simulated.
 
+mod addresses;
 mod clock;
 mod given_up;
 mod haunting;
@@ -9,6 +10,7 @@ mod node;
 mod placement;
 mod processor;
 
+pub use addresses::Addresses;
 pub use given_up::GivenUp;
 pub use machine::Machine;
 pub use member_lists::MemberLists;

@@ -14,6 +14,7 @@ use cartwheel_actors::node::{NodeOptions, StartError, start};
 use cartwheel_actors::runtime::{LocalShards, Runtime, SeededEntropy};
 use toml::Table;
 
+use super::addresses::{Addresses, CLIENT_PORT};
 use super::clock::SimulatedClock;
 use super::given_up::GivenUp;
 use super::haunting::haunt;
@@ -49,9 +50,8 @@ pub fn twin_name(node: u64) -> String {
     format!("{TWIN}{}", name(node))
 }
 
-/// Where a node listens for clients and for nodes.
-const CLIENT_PORT: u16 = 7400;
-const BRIDGE_PORT: u16 = 7401;
+/// Where a node listens for nodes until it moves.
+const BRIDGE_PORT: u16 = CLIENT_PORT + 1;
 
 /// Where clients reach a second process with a node's id.
 pub fn twin_address(node: u64) -> String {
@@ -59,8 +59,8 @@ pub fn twin_address(node: u64) -> String {
 }
 
 /// Where clients reach a node.
-pub fn client_address(node: u64) -> String {
-    format!("{}:{CLIENT_PORT}", name(node))
+pub fn client_address(addresses: &Addresses, node: u64) -> String {
+    format!("{}:{}", name(node), addresses.client_port(node))
 }
 
 /// What the nodes of a run seal contexts with, so that whoever judges it can open them.
@@ -121,6 +121,7 @@ pub struct Habitat {
     pub history: SharedHistory,
     pub given_up: GivenUp,
     pub members: MemberLists,
+    pub addresses: Addresses,
 }
 
 /// One life of a node, until it is crashed; or none, on a machine that runs without its node.
@@ -159,8 +160,7 @@ fn options(around: &Habitat, seed: u64, record_cache_bytes: u64) -> turmoil::Res
     let sections = extensions.map(|(known, settings)| (known.name().to_owned(), settings.clone()));
     config.extensions.extend(sections);
     (around.configure)(&mut config);
-    config.listen.client = format!("{}:{CLIENT_PORT}", around.host);
-    config.listen.bridge = format!("{}:{BRIDGE_PORT}", around.host);
+    set_addresses(around, &mut config);
     let wanted = Identity {
         store: StoreId(seed),
         node: config.node.id,
@@ -194,11 +194,30 @@ fn options(around: &Habitat, seed: u64, record_cache_bytes: u64) -> turmoil::Res
     })
 }
 
+fn set_addresses(around: &Habitat, config: &mut Config) {
+    let (addresses, node) = (&around.addresses, around.node);
+    let port = addresses.client_port(node);
+    config.listen.client = format!("{}:{port}", around.host);
+    config.listen.bridge = format!("{}:{}", around.host, port + 1);
+    if port != CLIENT_PORT {
+        config.node.client.clone_from(&config.listen.client);
+        config.node.bridge.clone_from(&config.listen.bridge);
+    }
+    if addresses.has_seeds(node) {
+        let nodes = around.history.borrow().nodes;
+        let others = (1..=nodes).filter(|other| *other != node);
+        let seeds: Vec<_> = others
+            .map(|other| client_address(addresses, other))
+            .collect();
+        config.node.seed = seeds.join(",");
+    }
+}
+
 /// Links notice silence sooner than by default, so that a run sees many broken ones; and there are
 /// more panics than any node in earnest would bear.
 pub fn config(node: u64, founding: u64) -> turmoil::Result<Config> {
     let addresses = |node, between| {
-        let (client, host) = (client_address(node), name(node));
+        let (client, host) = (client_address(&Addresses::default(), node), name(node));
         format!("client = \"{client}\"{between}bridge = \"{host}:{BRIDGE_PORT}\"")
     };
     let member = |node| format!("{{ id = {node}, {} }}", addresses(node, ", "));

@@ -40,6 +40,12 @@ impl Saboteur {
         }
     }
 
+    /// The process of a node is killed, and the next one has other ports.
+    pub(super) fn move_node(&mut self, sim: &mut Sim<'_>, node: u64) {
+        self.kill(sim, node);
+        self.addresses.move_node(node);
+    }
+
     /// A node that says that it can't go on is a process that has ended.
     pub(super) fn give_up(&mut self, sim: &mut Sim<'_>, node: u64, reason: &str) {
         self.trace

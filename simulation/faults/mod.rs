@@ -85,6 +85,9 @@ pub enum Fault {
     SpeedUpLinks(Vec<Pair>, Duration),
     /// A node loses power and its disk; it is down until it is restarted.
     Wipe(u64),
+    /// The process of a node is killed. It is down until it is restarted, with other ports, and with the other nodes as
+    /// its seeds. Clients that are created from now on know its new address.
+    Move(u64),
     /// A copy of a node's directory is made, as for a backup.
     CopyDisk(u64),
     /// A node loses power, and its directory and the copy of it change places: it is rolled back,
@@ -169,6 +172,7 @@ impl Fault {
             Self::SlowLinks(..) => "slow links",
             Self::SpeedUpLinks(..) => "speed up links",
             Self::Wipe(_) => "wipe",
+            Self::Move(_) => "move",
             Self::CopyDisk(_) => "copy",
             Self::RollBack(_) => "roll back",
             Self::LoseLogs(_) => "lose logs",
@@ -226,6 +230,7 @@ impl Fault {
                 pairs.flat_map(|(a, b)| [a, b]).collect()
             }
             Self::Wipe(node)
+            | Self::Move(node)
             | Self::CopyDisk(node)
             | Self::RollBack(node)
             | Self::LoseLogs(node)

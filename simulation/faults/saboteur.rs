@@ -10,7 +10,7 @@ use super::ledger::{Ledger, disk};
 use super::twin::Twin;
 use super::{Fault, MachineFault, Pair, Planned, Replacements};
 use crate::clients::Killer;
-use crate::cluster::{GivenUp, Habitat, MemberLists};
+use crate::cluster::{Addresses, GivenUp, Habitat, MemberLists};
 use crate::dice::Dice;
 use crate::disk::Disk;
 use crate::history::SharedHistory;
@@ -40,6 +40,7 @@ pub struct Saboteur {
     /// The nodes that may be declared lost.
     pub may_lose: Vec<u64>,
     pub members: MemberLists,
+    pub addresses: Addresses,
     pub planned: Vec<Planned>,
     /// When the stores are looked into next.
     pub look_at: Duration,
@@ -137,6 +138,7 @@ impl Saboteur {
                 self.link(sim, pairs, LinkFault::SpeedUp(*latency));
             }
             Fault::Wipe(node) => self.wipe(sim, *node),
+            Fault::Move(node) => self.move_node(sim, *node),
             Fault::CopyDisk(node) => self.disk(*node).copy(),
             Fault::RollBack(node) => self.roll_back(sim, *node),
             Fault::LoseLogs(node) => self.lose_logs(sim, *node),

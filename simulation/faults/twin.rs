@@ -43,6 +43,7 @@ impl Saboteur {
             given_up: given_up.clone(),
             // Nobody hears of a second process.
             members: Default::default(),
+            addresses: Default::default(),
             ..first.clone()
         };
         sim.host(twin_name(node), move || live(habitat.clone()));

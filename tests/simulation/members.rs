@@ -117,3 +117,11 @@ fn a_paused_node_makes_up_for_no_rounds() {
         .run();
     report.assert_clean();
 }
+
+#[test]
+fn nodes_that_all_move_twice_meet_again_and_name_their_new_addresses() {
+    for seed in 1..=3 {
+        let report = cases::addresses::of_nodes_that_all_move_twice(seed).run();
+        report.assert_clean();
+    }
+}

@@ -1,5 +1,6 @@
 //! Cases that a campaign would meet too seldom, as runs of any seed.
 
+pub mod addresses;
 pub mod blind_puts;
 pub mod clocks;
 pub mod corruption;
