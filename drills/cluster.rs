@@ -129,6 +129,9 @@ impl Cluster {
         command
             .args(["serve", "--insecure", "--config"])
             .arg(self.path(node, "toml"));
+        if self.founders == 1 && node == 1 && !self.path(node, "data").exists() {
+            command.arg("--bootstrap");
+        }
         command.args(self.place.set.iter().flat_map(|setting| ["--set", setting]));
         command.env("LD_PRELOAD", self.place.data.join("machine.so"));
         command.env("DRILL_MACHINE", self.path(node, "machine"));

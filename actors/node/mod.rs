@@ -6,6 +6,7 @@
 //! ```
 
 mod actors;
+mod bootstrap;
 mod links;
 mod parts;
 mod routes;
@@ -18,6 +19,7 @@ use cartwheel::admission::ConnectionLimits;
 use cartwheel::admission::Door;
 use cartwheel::config::{Config, is_loopback_by_name};
 use cartwheel::limits::BRIDGE_CONNECTIONS_MAX;
+use cartwheel::membership::{Bootstrap, StartAs};
 use cartwheel::node::StoreId;
 
 use crate::HostFacts;
@@ -39,6 +41,8 @@ pub struct NodeOptions {
     pub runtime: Runtime,
     /// The id minted inside its store.
     pub store: StoreId,
+    /// Whether it may found a cluster, if its configuration names no other node.
+    pub bootstrap: Bootstrap,
     /// The number of shards. The caller resolves a configured 0.
     pub shards: u16,
     /// Bytes of whole records that it keeps in memory, over all shards.
@@ -90,7 +94,11 @@ pub async fn start(options: NodeOptions) -> Result<Node, StartError> {
     let extensions = Registered::check(&options.extensions, &options.config)?;
     let mailboxes = Mailboxes::new(options.shards);
     let parts = NodeParts::new(options, &mailboxes, &extensions)?;
+    let start_as = parts.decide_start()?;
     parts.start_actors(mailboxes).await?;
+    if start_as == StartAs::Founder {
+        parts.found_cluster().await;
+    }
     extensions
         .start(&parts.environment(), |store| parts.handle(store))
         .await;
@@ -98,6 +106,9 @@ pub async fn start(options: NodeOptions) -> Result<Node, StartError> {
     let bridge = parts.open(config.bridge_address()).await?;
     let bridge_address = bridge.address();
     parts.accept(bridge, Door::Bridge);
+    if start_as == StartAs::Returning {
+        parts.wait_for_layout().await;
+    }
     parts.buckets.fetch_all(BUCKETS_TIMEOUT).await;
     parts.start_clock_watch().await;
     let client = parts.open(config.client_address()).await?;

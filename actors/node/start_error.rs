@@ -1,5 +1,6 @@
 //! Errors of starting a node.
 
+use cartwheel::membership::BootstrapError;
 use cartwheel::store::StoreError;
 
 use crate::bridge::MissingHandler;
@@ -22,6 +23,9 @@ pub enum StartError {
     /// An invalid set of extensions.
     #[error(transparent)]
     Extension(#[from] ExtensionError),
+    /// The node may not found a cluster.
+    #[error(transparent)]
+    Bootstrap(#[from] BootstrapError),
     /// The node was declared lost.
     #[error("{0}")]
     DeclaredLost(String),

@@ -206,6 +206,19 @@ impl StoreRebuild {
         self.change(|store| store.complete(&self.ring.current()))
     }
 
+    /// Marks the store as that of a new cluster, which lacks nothing. That counts once the mark is saved.
+    pub fn found_cluster(&self) {
+        self.change(|store| (store.mark.is_complete, store.mark.has_lost) = (true, false));
+    }
+
+    /// Marks the store as having lost writes, although no peer has said so yet.
+    pub fn lose(&self) {
+        self.change(|store| {
+            store.mark.lose();
+            store.progress.begin();
+        });
+    }
+
     /// Notes that the mark is saved.
     pub fn end(&self) {
         self.change(Completeness::end);

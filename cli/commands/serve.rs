@@ -6,6 +6,7 @@ use std::thread::available_parallelism;
 
 use cartwheel::admission::FileNeeds;
 use cartwheel::config::{Config, MemoryParts};
+use cartwheel::membership::Bootstrap;
 use cartwheel_actors::extension::Extension;
 use cartwheel_actors::node::{self, Node, NodeOptions};
 use cartwheel_actors::runtime::{ArbiterShards, MonotonicClock, OsEntropy, Runtime, TcpNetwork};
@@ -38,6 +39,10 @@ pub struct Serve {
     /// waits until one replies, and of the cluster's settings needs only cluster.secret
     #[arg(long = "seed", value_name = "ADDRESS", value_delimiter = ',')]
     seeds: Vec<String>,
+    /// Found a new cluster whose cluster.members names only this node. Needed at its first start, and refused at
+    /// later ones
+    #[arg(long)]
+    bootstrap: bool,
     /// Allow addresses other than loopback, although traffic is not encrypted (listen.insecure)
     #[arg(long)]
     insecure: bool,
@@ -137,7 +142,12 @@ impl Serve {
             stopping.with_stdin().map_err(ServeError::from)?;
         }
         let id = config.node.id;
-        let options = options(config, memory, extensions, store, &stopping);
+        let bootstrap = match store {
+            _ if self.bootstrap => Bootstrap::Asked,
+            NodeStore::Memory { .. } => Bootstrap::Implied,
+            NodeStore::Rocks(_) => Bootstrap::No,
+        };
+        let options = options(config, memory, extensions, store, bootstrap, &stopping);
         let shards = Arc::clone(&options.runtime.shards);
         let reason = until_stopped(options, &mut stopping, format).await;
         // Also after a failed start: shards that run hold the store, which is closed next.
@@ -171,6 +181,7 @@ fn options(
     memory: MemoryParts,
     extensions: Vec<Extension>,
     store: &NodeStore,
+    bootstrap: Bootstrap,
     stopping: &Stopping,
 ) -> NodeOptions {
     NodeOptions {
@@ -184,6 +195,7 @@ fn options(
             store: store.shared(),
         },
         store: store.id(),
+        bootstrap,
         extensions,
         host: Arc::new(Host::new(store.file_system(&config))),
         fatal: stopping.fatal(),

@@ -173,6 +173,8 @@ impl Plan {
             Some(seed) if node.id > self.identity.nodes => {
                 format!("client = \"{client}\"\nbridge = \"{bridge}\"\nseed = \"{seed}\"\n")
             }
+            // A sole founder needs it if its directory was emptied.
+            Some(seed) if self.identity.nodes == 1 => format!("seed = \"{seed}\"\n"),
             _ => String::new(),
         }
     }

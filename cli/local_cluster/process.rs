@@ -5,6 +5,8 @@ use std::path::PathBuf;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
+use cartwheel::config::Config;
+use cartwheel_storage::holds_store;
 use tokio::process::{Child, ChildStdin, Command};
 use tokio::time::timeout;
 
@@ -79,6 +81,10 @@ impl NodeProcess {
         let mut command = Command::new(std::env::current_exe()?);
         command.arg("serve").arg("--config").arg(node.config_file());
         command.arg("--stop-on-stdin-close");
+        let is_alone = |config: Config| config.is_sole_founder() && config.node.seed.is_empty();
+        if Config::from_toml(config).is_ok_and(is_alone) && !holds_store(&node.data_dir()) {
+            command.arg("--bootstrap");
+        }
         for setting in settings {
             command.arg("--set").arg(setting.to_string());
         }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cartwheel::config::Config;
+use cartwheel::membership::Bootstrap;
 use cartwheel::node::{ClusterId, NodeId, StoreId};
 use cartwheel::store::Identity;
 use cartwheel::version::ContextSecret;
@@ -182,6 +183,7 @@ fn options(around: &Habitat, seed: u64, record_cache_bytes: u64) -> turmoil::Res
             store,
         },
         store: identity.store,
+        bootstrap: Bootstrap::Implied,
         extensions: around
             .extensions
             .iter()

@@ -14,6 +14,11 @@ impl Saboteur {
     pub(super) fn wipe(&mut self, sim: &mut Sim<'_>, node: u64) {
         self.crash(sim, node);
         if self.ledger.allows_all(node) {
+            // Without seeds, the sole founder of a cluster that has grown would found another one.
+            let is_sole_founder = node == 1 && self.habitats[0].founding == 1;
+            if is_sole_founder && self.disk(node).layout().is_some() {
+                self.addresses.give_seeds(node);
+            }
             let held = self.ledger.held_by(node);
             held.iter().for_each(|key| self.ledger.damage(node, key));
             self.losing(node, sim.elapsed(), |saboteur| {

@@ -68,6 +68,11 @@ impl Config {
         listed(&self.node.seed)
     }
 
+    /// Whether the cluster has begun with this node alone.
+    pub fn is_sole_founder(&self) -> bool {
+        self.peers().next().is_none()
+    }
+
     /// The ids of the founding members.
     pub fn member_ids(&self) -> Vec<NodeId> {
         self.cluster.members.iter().map(|m| m.id).collect()

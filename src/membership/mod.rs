@@ -11,6 +11,7 @@
 //! member: a silent one stays a member. Nodes never exchange suspicions, so that an outage causes no
 //! traffic; each judges its peers by the heartbeats that it hears.
 
+mod bootstrap;
 mod command;
 mod contact;
 mod gossip;
@@ -22,6 +23,7 @@ mod peer_addresses;
 mod presence;
 mod wakefulness;
 
+pub use bootstrap::{Bootstrap, BootstrapError, StartAs, StartFacts};
 pub use command::{RefusedCommand, check_command, check_given_up, check_replaced};
 pub use contact::Contact;
 pub use gossip::{Gossip, GossipOptions, UnknownMember};

@@ -7,6 +7,7 @@ use std::time::Duration;
 use actix::System;
 use cartwheel::config::Config;
 use cartwheel::fixed_settings::FixedSettings;
+use cartwheel::membership::Bootstrap;
 use cartwheel::node::{ClusterId, NodeId, StoreId};
 use cartwheel::store::Identity;
 use cartwheel::time::{Moment, WallTime};
@@ -261,6 +262,7 @@ async fn start_node(
         config,
         runtime,
         store: identity.store,
+        bootstrap: Bootstrap::Implied,
         extensions,
         shards: 2,
         record_cache_bytes: 1 << 20,

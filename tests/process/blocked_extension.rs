@@ -1,5 +1,7 @@
 //! A node whose extension stands still for good: it serves, and ends when it is told to.
 
+use std::ffi::OsString;
+use std::path::Path;
 use std::process::{ExitCode, Stdio};
 use std::sync::{Condvar, Mutex};
 use std::time::Duration;
@@ -59,7 +61,11 @@ const END_WAIT: Duration = Duration::from_secs(15);
 #[test]
 fn node_with_a_blocker() {
     if let Ok(config) = std::env::var(CONFIG) {
-        let words = ["cartwheel", "serve", "--config", &config].map(Into::into);
+        let mut words = vec!["cartwheel", "serve", "--config", &config];
+        if !Path::new(&config).with_file_name("data").exists() {
+            words.push("--bootstrap");
+        }
+        let words = words.into_iter().map(OsString::from);
         let code = cartwheel_cli::run_with(words, vec![blocker()]);
         assert_eq!(code, ExitCode::SUCCESS);
     }

@@ -47,3 +47,25 @@ async fn the_data_directory_of_init_does_not_depend_on_the_working_directory() {
     let data = Config::from_toml(&text).unwrap().node.data_dir;
     assert!(data.starts_with('/'), "{data}");
 }
+
+#[tokio::test]
+async fn a_sole_founder_needs_bootstrap_at_its_first_start_and_only_then() {
+    let mut cluster = Cluster::planned();
+    let dir = cluster.data.path().display().to_string();
+    let config = cluster.config(1).display().to_string();
+    fs::remove_file(&config).unwrap();
+    let advice = run(&["cluster", "init", "--dir", &dir, &cluster.endpoint(1)])
+        .await
+        .ok();
+    assert!(advice.contains("--bootstrap"), "{advice}");
+    let refused = run(&["serve", "--config", &config]).await.failed(3);
+    assert!(refused.contains("once with --bootstrap"), "{refused}");
+
+    cluster.start_node_with(1, &["--bootstrap"]);
+    cluster.serves(1).await;
+    cluster.kill(1).await;
+    let again = run(&["serve", "--config", &config, "--bootstrap"]).await;
+    assert!(again.failed(3).contains("belongs to a cluster already"));
+    cluster.start_node(1);
+    cluster.serves(1).await;
+}

@@ -79,8 +79,8 @@ fn a_cluster_of_one_refuses_a_write_that_names_two_copies() {
     report.assert_clean();
 }
 
-/// The founding member loses its disk after two nodes have joined it. It starts as a cluster of its own, since its
-/// configuration names nobody else, and must not pass for an owner that has everything once the others have found it.
+/// The founding member loses its disk after two nodes have joined it. Its configuration names nobody else, and it
+/// must not pass for an owner that has everything once it has found the others.
 #[test]
 fn a_founder_that_lost_its_disk_gets_what_it_lacks_from_those_that_joined() {
     for seed in seeds() {
@@ -118,6 +118,35 @@ fn a_founder_that_lost_its_disk_gets_what_it_lacks_from_those_that_joined() {
             .run()
             .assert_clean();
     }
+}
+
+/// In the layout of its configuration it would acknowledge writes with one copy, which no strict read finds.
+#[test]
+fn a_founder_that_lost_its_disk_serves_no_client_until_it_reaches_its_cluster() {
+    let away = links(&[1], &[2, 3]);
+    Simulation::from_seed(1)
+        .named("a founder with a new disk that is cut off")
+        .nodes(1)
+        .joining(2)
+        .client("alice", |cluster| async move {
+            cluster.until(secs(3)).await;
+            join(&cluster, [2, 3]).await?;
+            cluster.until(secs(42)).await;
+            let carts = cluster.client_of([1], 4).await.bucket();
+            if cluster.now() < secs(48) {
+                cluster.fail("node 1 serves as a cluster of its own");
+            }
+            cluster.sleep(secs(5)).await;
+            carts.put("cart", "milk").await?;
+            Ok(())
+        })
+        .at(secs(40), Fault::Wipe(1))
+        .at(secs(40), Fault::Cut(away.clone()))
+        .at(secs(41), Fault::Restart(vec![1]))
+        .at(secs(48), Fault::Mend(away))
+        .at_most(secs(150))
+        .run()
+        .assert_clean();
 }
 
 #[test]

@@ -95,6 +95,11 @@ fn not_created(path: &Path, cause: io::Error) -> Failure {
 }
 
 fn as_text(paths: &[String]) -> String {
+    if let [path] = paths {
+        return format!(
+            "This file holds the secret of the new cluster. Start its node, with --bootstrap the first time only:\n  cartwheel serve --config {path} --bootstrap"
+        );
+    }
     let commands = paths
         .iter()
         .map(|path| format!("\n  cartwheel serve --config {path}"));

@@ -1,0 +1,65 @@
+//! The start of a sole founder whose store is not complete (decision 73).
+
+use std::time::Duration;
+
+use cartwheel::membership::{BootstrapError, StartAs, StartFacts};
+
+use super::parts::NodeParts;
+use crate::cluster::SaveMark;
+
+/// The time between two looks at the layout.
+const LOOK_PAUSE: Duration = Duration::from_millis(50);
+
+impl NodeParts {
+    /// Decides how the node starts, and marks its store. No actor may run yet: anti-entropy would find that a store
+    /// without other owners lacks nothing.
+    pub fn decide_start(&self) -> Result<StartAs, BootstrapError> {
+        let (config, rebuild) = (&self.options.config, &self.services.rebuild);
+        let mark = rebuild.completeness().lock().mark.clone();
+        let gossip = self.members.current();
+        let facts = StartFacts {
+            is_sole_founder: config.is_sole_founder(),
+            is_complete: mark.is_complete,
+            has_lost: mark.has_lost,
+            knows_others: gossip
+                .list()
+                .active()
+                .any(|member| member.node != config.node.id),
+            has_seed: config.seeds().next().is_some(),
+        };
+        let start_as = facts.start_as(self.options.bootstrap)?;
+        match start_as {
+            StartAs::Member => {}
+            StartAs::Founder => rebuild.found_cluster(),
+            StartAs::Returning => rebuild.lose(),
+        }
+        Ok(start_as)
+    }
+
+    /// Saves the mark before any write or member is taken: a restart would take those for the rest of a lost store.
+    pub async fn found_cluster(&self) {
+        // A store that fails ends the node.
+        if matches!(self.buckets.ring_actor.send(SaveMark).await, Ok(Ok(()))) {
+            self.services.rebuild.end();
+            tracing::info!("this node has founded a cluster");
+        }
+    }
+
+    /// Waits for the layout of the cluster: in that of its configuration the node would acknowledge writes alone.
+    pub async fn wait_for_layout(&self) {
+        if self.is_behind() {
+            tracing::warn!(
+                seeds = self.options.config.node.seed.as_str(),
+                "the store is new: waiting for the layout of the cluster from another node, before clients are served. If no other node has joined the cluster, start once with --bootstrap"
+            );
+        }
+        while self.is_behind() {
+            tokio::time::sleep(LOOK_PAUSE).await;
+        }
+    }
+
+    fn is_behind(&self) -> bool {
+        let (ring, store) = (self.ring.current(), self.services.rebuild.completeness());
+        store.lock().mark.is_behind(ring.layout())
+    }
+}

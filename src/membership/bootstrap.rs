@@ -1,0 +1,140 @@
+//! Whether a node that starts founds a cluster (decision 73).
+//!
+//! The configuration of a sole founder names no other node, however much its cluster has grown. With an empty directory
+//! it can't tell its first start from one after the loss of its disk.
+
+/// The permission to found a cluster of one node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Bootstrap {
+    /// The operator has not given it.
+    No,
+    /// The operator has given it for this start.
+    Asked,
+    /// The store is in memory, and empty at every start: it founds a cluster unless it knows of one.
+    Implied,
+}
+
+/// What a node knows of its past when it starts.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct StartFacts {
+    /// Whether `cluster.members` names this node alone.
+    pub is_sole_founder: bool,
+    /// Whether its store is marked as complete.
+    pub is_complete: bool,
+    /// Whether its store is marked as having lost writes.
+    pub has_lost: bool,
+    /// Whether it has saved other members that an operator has admitted.
+    pub knows_others: bool,
+    /// Whether it has a seed.
+    pub has_seed: bool,
+}
+
+/// How a node starts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StartAs {
+    /// Its store is complete, or its configuration names the nodes that complete it.
+    Member,
+    /// It marks its store as complete before it serves.
+    Founder,
+    /// It marks its store as having lost writes, and serves no client before it follows the layout of its cluster.
+    Returning,
+}
+
+/// A start that is refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum BootstrapError {
+    /// Nothing says whether the cluster exists.
+    #[error(
+        "the store is new, and cluster.members names only this node: start it once with --bootstrap to found a new cluster, or with --seed HOST:PORT of another node if its cluster exists"
+    )]
+    Undecided,
+    /// The flag would found a second cluster after the loss of the disk, if it could stay in a service file.
+    #[error(
+        "--bootstrap is refused, since this store belongs to a cluster already: start without it"
+    )]
+    Founded,
+    /// The seed says that the cluster exists.
+    #[error(
+        "--bootstrap founds a new cluster, and node.seed names a node of an existing one: start with only one of them"
+    )]
+    Seeded,
+    /// The flag means nothing here.
+    #[error("--bootstrap is refused, since cluster.members names other nodes: start without it")]
+    NotAlone,
+}
+
+impl StartFacts {
+    /// Decides how the node starts.
+    pub fn start_as(self, bootstrap: Bootstrap) -> Result<StartAs, BootstrapError> {
+        let has_cluster = self.has_seed || self.knows_others || self.has_lost;
+        match bootstrap {
+            Bootstrap::Asked if !self.is_sole_founder => Err(BootstrapError::NotAlone),
+            Bootstrap::Asked if self.is_complete || self.knows_others => {
+                Err(BootstrapError::Founded)
+            }
+            Bootstrap::Asked if self.has_seed => Err(BootstrapError::Seeded),
+            Bootstrap::Asked => Ok(StartAs::Founder),
+            _ if self.is_complete || !self.is_sole_founder => Ok(StartAs::Member),
+            _ if has_cluster => Ok(StartAs::Returning),
+            Bootstrap::Implied => Ok(StartAs::Founder),
+            Bootstrap::No => Err(BootstrapError::Undecided),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn wiped() -> StartFacts {
+        StartFacts {
+            is_sole_founder: true,
+            ..StartFacts::default()
+        }
+    }
+
+    #[test]
+    fn an_empty_directory_founds_a_cluster_only_once_and_when_asked() {
+        let mut facts = wiped();
+        assert_eq!(
+            facts.start_as(Bootstrap::No),
+            Err(BootstrapError::Undecided)
+        );
+        assert_eq!(facts.start_as(Bootstrap::Asked), Ok(StartAs::Founder));
+        assert_eq!(facts.start_as(Bootstrap::Implied), Ok(StartAs::Founder));
+        facts.is_complete = true;
+        assert_eq!(
+            facts.start_as(Bootstrap::Asked),
+            Err(BootstrapError::Founded)
+        );
+        assert_eq!(facts.start_as(Bootstrap::No), Ok(StartAs::Member));
+    }
+
+    #[test]
+    fn a_wiped_founder_that_knows_of_a_cluster_returns_to_it() {
+        let mut all = [wiped(); 3];
+        all[0].has_seed = true;
+        all[1].knows_others = true;
+        all[2].has_lost = true;
+        for facts in all {
+            assert_eq!(facts.start_as(Bootstrap::No), Ok(StartAs::Returning));
+            assert_eq!(facts.start_as(Bootstrap::Implied), Ok(StartAs::Returning));
+        }
+        let refused = all[0].start_as(Bootstrap::Asked);
+        assert_eq!(refused, Err(BootstrapError::Seeded));
+        assert_eq!(
+            all[1].start_as(Bootstrap::Asked),
+            Err(BootstrapError::Founded)
+        );
+    }
+
+    #[test]
+    fn one_of_several_founders_needs_no_permission() {
+        let facts = StartFacts::default();
+        assert_eq!(facts.start_as(Bootstrap::No), Ok(StartAs::Member));
+        assert_eq!(
+            facts.start_as(Bootstrap::Asked),
+            Err(BootstrapError::NotAlone)
+        );
+    }
+}
