@@ -42,9 +42,11 @@ impl Latencies {
         self.nanos.len()
     }
 
-    /// The latency percentile, in milliseconds.
+    /// The latency percentile, in milliseconds; `percent` has at most two decimals.
     pub fn percentile_ms(&self, percent: f64) -> f64 {
-        to_ms(self.nanos.value_at_percentile(percent))
+        // 99.9 / 100 is a little more than 0.999, which rounds up to the next rank.
+        let quantile = (percent * 100.0).round() / 10_000.0;
+        to_ms(self.nanos.value_at_quantile(quantile))
     }
 
     /// The longest latency, in milliseconds.
@@ -91,5 +93,16 @@ mod tests {
         all.add(&latencies);
         assert_eq!(all.count(), 2);
         assert!(all.max_ms() >= 120_000.0, "{}", all.max_ms());
+    }
+
+    #[test]
+    fn the_slowest_of_a_thousand_is_above_the_99_9th_percentile() {
+        let mut latencies = Latencies::default();
+        for _ in 0..999 {
+            latencies.record(Duration::from_millis(1));
+        }
+        latencies.record(Duration::from_millis(100));
+        assert!(latencies.percentile_ms(99.9) < 2.0);
+        assert!(latencies.percentile_ms(99.99) > 99.0);
     }
 }
