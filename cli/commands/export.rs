@@ -100,6 +100,8 @@ impl Export {
         let mut pages = bucket.list().pages();
         while let Some(page) = pages.try_next().await? {
             incomplete.extend(page.incomplete);
+            // A partition may span pages.
+            incomplete.dedup();
             let placed = self.placed(sink.place(), bucket, page.keys);
             let written = write_page(sink, placed, progress).await;
             if !written.map_err(|cause| self.broken(cause))? {

@@ -83,6 +83,8 @@ impl List {
 impl Listing {
     fn add(&mut self, page: Page, format: Option<Format>) -> Result<(), Failure> {
         self.incomplete.extend(page.incomplete);
+        // Each page names the partition in which it ends, and the next one does so again.
+        self.incomplete.dedup();
         if format == Some(Format::Json) {
             self.keys.extend(page.keys);
             return Ok(());
@@ -106,5 +108,24 @@ impl Listing {
             output::note(&format!("more keys: continue with --cursor {next}"));
         }
         Ok(self.incomplete)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_partition_that_spans_two_pages_is_incomplete_once() {
+        let mut listing = Listing::default();
+        for incomplete in [vec![0, 1], vec![1, 2]] {
+            let page = Page {
+                keys: Vec::new(),
+                next: None,
+                incomplete,
+            };
+            listing.add(page, Some(Format::Json)).unwrap();
+        }
+        assert_eq!(listing.incomplete, [0, 1, 2]);
     }
 }
