@@ -28,7 +28,8 @@ use crate::whole_number;
 
 /// Import a directory tree or JSON lines
 ///
-/// Imported values replace existing ones: each key is read first, and written only if it differs.
+/// Imported values replace existing ones, also newer ones, unless --only-missing is given: each key
+/// is read first, and written only if it differs.
 /// An interrupted import can be repeated; with --resume it continues where it stopped. Values over
 /// the bucket's limit are skipped and named, and the exit code is 3. For a tree DIR, the import also
 /// reads DIR.rest.jsonl: attributes of files, as {"key":PATH,"content_type":TYPE}, and JSON lines.
@@ -56,6 +57,12 @@ pub struct Import {
     /// Put without reading first: faster, but keys that exist or occur twice get siblings
     #[arg(long, conflicts_with = "resume")]
     blind: bool,
+    /// Write only keys that have no value, and count the others as unchanged
+    ///
+    /// A deleted key has no value, so it is written. Each key is read and then written: a client that
+    /// writes it in between conflicts with the import, as with any concurrent put.
+    #[arg(long, conflicts_with = "blind")]
+    only_missing: bool,
     /// Exit with 0 although items were skipped, such as values over the bucket's limit
     #[arg(long)]
     allow_skipped: bool,
@@ -97,6 +104,7 @@ impl Import {
         let writer = Writer {
             bucket: client.bucket(&self.bucket),
             blind: self.blind,
+            only_missing: self.only_missing,
         };
         // First write of the journal: an unwritable path is found before anything is imported.
         journal.as_mut().map_or(Ok(()), Journal::write)?;

@@ -15,7 +15,7 @@ const NAMED_MAX: usize = 1000;
 pub struct Summary {
     /// Items written.
     pub transferred: u64,
-    /// Items that the bucket already held unchanged.
+    /// Items that the bucket already held, or whose keys kept their values by `--only-missing`.
     pub unchanged: u64,
     /// Items deleted after they were listed.
     pub gone: u64,

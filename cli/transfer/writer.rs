@@ -11,12 +11,14 @@ pub struct Writer {
     pub bucket: Bucket,
     /// Whether keys are written without being read first.
     pub blind: bool,
+    /// Whether keys that have a value keep it.
+    pub only_missing: bool,
 }
 
 /// Values of a key before the write.
 enum Held {
-    /// The same values as the item.
-    Same,
+    /// Values that stay: those of the item, or any if only missing keys are written.
+    Kept,
     /// Other values, or none; the context covers them.
     Other(Context),
 }
@@ -32,10 +34,10 @@ impl Writer {
         }
     }
 
-    /// Replaces the values of a key. Returns false if they were the same.
+    /// Replaces the values of a key. Returns false if they stay.
     async fn replace(&self, item: Item) -> Result<bool, Error> {
         let mut context = match self.held(&item).await? {
-            Held::Same => return Ok(false),
+            Held::Kept => return Ok(false),
             Held::Other(context) => context,
         };
         for value in item.values {
@@ -54,9 +56,12 @@ impl Writer {
             return Ok(Held::Other(Context::default()));
         }
         let object = self.bucket.get(&item.key).send().await?;
+        if self.only_missing && !object.is_absent() {
+            return Ok(Held::Kept);
+        }
         let held = object.values.into_iter().map(ItemValue::from).collect();
         Ok(if same(held, item.values.clone()) {
-            Held::Same
+            Held::Kept
         } else {
             Held::Other(object.context)
         })

@@ -49,6 +49,27 @@ async fn a_tree_comes_out_as_it_went_in_but_for_what_is_too_large() {
     assert_eq!(exported["transferred"], 102);
     fs::remove_file(tree.join("large")).unwrap();
     assert_same(&tree, &out);
+
+    only_missing_keeps_newer_values(&endpoints).await;
+}
+
+async fn only_missing_keeps_newer_values(endpoints: &str) {
+    let on = ["--endpoint", endpoints];
+    let words = |words: &[&'static str]| [words, &on].concat();
+    run(&words(&["put", "default", "present", "newer"]))
+        .await
+        .ok();
+    let lines = [
+        r#"{"key":"present","value":"older"}"#,
+        r#"{"key":"missing","value":"older"}"#,
+    ];
+    let import = words(&["import", "default", "-", "--only-missing"]);
+    run_with_input(&import, lines.join("\n").as_bytes())
+        .await
+        .ok();
+    for (key, value) in [("present", "newer"), ("missing", "older")] {
+        assert_eq!(run(&words(&["get", "default", key])).await.ok(), value);
+    }
 }
 
 #[tokio::test]
