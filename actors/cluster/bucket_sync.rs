@@ -99,8 +99,12 @@ impl BucketSource {
             own.leads_to(&state, self.peers.own()) && own.heard(state.clone()).is_some()
         };
         if is_news {
+            let (epoch, node) = (state.view().epoch, self.peers.own());
             let followed = self.ring_actor.send(Follow(state)).await;
-            tracing::info!(%peer, ?followed, "fetched a newer layout");
+            match followed.unwrap_or(Err(RequestError::Restarted { node })) {
+                Ok(()) => tracing::info!(%peer, epoch, "fetched a newer layout"),
+                Err(error) => tracing::warn!(%peer, epoch, %error, "could not save a layout"),
+            }
         }
         Ok(())
     }

@@ -14,6 +14,7 @@ use actix::{Actor, Addr, Context, Supervised};
 use cartwheel::layout::{LayoutState, Phase, Turn, View};
 use cartwheel::membership::Gossip;
 use cartwheel::merkle::Takeover;
+use cartwheel::message::client::RequestError;
 use cartwheel::message::layout::LayoutPull;
 use cartwheel::node::NodeId;
 use cartwheel::ring::{ChangeVote, Progress, Reports, Ring};
@@ -146,13 +147,14 @@ impl ChangeWatchParts {
 
     async fn follow(&self, state: LayoutState) {
         let view = state.view();
-        match self.ring_actor.send(Follow(state)).await {
-            Ok(Ok(())) => {
+        let followed = self.ring_actor.send(Follow(state)).await;
+        match followed.unwrap_or(Err(RequestError::Restarted { node: self.node })) {
+            Ok(()) => {
                 let View { epoch, phase } = view;
-                tracing::info!(epoch, ?phase, "the layout has changed");
+                tracing::info!(epoch, %phase, "the layout has changed");
             }
-            failed => {
-                tracing::warn!(?failed, "could not save a layout");
+            Err(error) => {
+                tracing::warn!(%error, "could not save a layout");
                 tokio::time::sleep(self.round).await;
             }
         }

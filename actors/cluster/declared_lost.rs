@@ -58,8 +58,9 @@ impl DeclaredLost {
         // write to it now, but it may start again where only nodes of that lineage reach it.
         if !self.rebuild.is_new() {
             let saved = self.ring_actor.send(SaveReason(reason.clone())).await;
-            if !matches!(saved, Ok(Ok(()))) {
-                tracing::warn!(?saved, "could not save that this node was declared lost");
+            let saved = saved.map_err(|error| error.to_string());
+            if let Err(error) = saved.and_then(|saved| saved.map_err(|error| error.to_string())) {
+                tracing::warn!(%error, "could not save that this node was declared lost");
             }
         }
         (self.fatal)(&reason);

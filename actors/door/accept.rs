@@ -120,7 +120,7 @@ impl Acceptor {
         };
         if let Some(summary) = notices.add(closed, refused, now) {
             tracing::warn!(
-                door = ?self.door,
+                listener = self.door.name(),
                 limit = self.limits.connections_max,
                 closed = summary.closed,
                 refused = summary.refused,

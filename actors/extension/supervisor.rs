@@ -187,7 +187,7 @@ where
         tracing::error!(
             extension,
             cause,
-            ?delay,
+            delay_ms = delay.as_millis(),
             failures,
             "extension failed: restart after a delay"
         );

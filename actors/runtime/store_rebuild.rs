@@ -95,7 +95,8 @@ impl StoreRebuild {
         if self.change(|store| store.check(remembered)) {
             let message =
                 "the store is new or an old copy: it gets what it lacks from other owners";
-            tracing::warn!(%peer, ?remembered, "{message}");
+            let StoreAge { store, start, .. } = remembered;
+            tracing::warn!(%peer, remembered_store = %store, remembered_start = start, "{message}");
         }
     }
 

@@ -20,6 +20,16 @@ pub enum Door {
     Bridge,
 }
 
+impl Door {
+    /// The name of its setting in the section `listen`.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Client => "client",
+            Self::Bridge => "bridge",
+        }
+    }
+}
+
 /// The handshake validation of a node.
 #[derive(Clone, Copy, Debug)]
 pub struct HandshakeCheck<'a> {

@@ -8,6 +8,7 @@ mod exceptions;
 mod extending;
 mod file_length;
 mod lints;
+mod log_fields;
 mod no_rocksdb;
 mod positional_fields;
 mod shown_code;
