@@ -1,7 +1,5 @@
 //! The last changes of the layout, as every epoch carries them.
 
-use std::collections::BTreeMap;
-
 use serde::{Deserialize, Serialize};
 
 use super::Epoch;
@@ -92,6 +90,15 @@ impl Epoch {
         self.members == other.members && self.owners == other.owners
     }
 
+    /// The capacity and the zone by which a member got its partitions. The first epoch gives all members the same share,
+    /// and knows no zones.
+    pub fn settings_of(&self, node: NodeId) -> Option<(u32, &str)> {
+        let candidate = self.candidates.iter().find(|own| own.node == node);
+        let is_member = self.members.iter().any(|member| member.node == node);
+        let settings = candidate.map(|own| (own.capacity, own.zone.as_str()));
+        settings.or(is_member.then_some((1, "")))
+    }
+
     fn events_since(&self, former: &Self) -> Vec<MemberEvent> {
         let has = |epoch: &Self, node| epoch.members.iter().any(|member| member.node == node);
         let nodes = |epoch: &Self| -> Vec<NodeId> {
@@ -112,8 +119,6 @@ impl Epoch {
     }
 
     fn settings_since(&self, former: &Self) -> Vec<MemberEvent> {
-        let before = former.candidates.iter();
-        let before: BTreeMap<NodeId, &Candidate> = before.map(|own| (own.node, own)).collect();
         let mut events = Vec::new();
         for Candidate {
             node,
@@ -122,13 +127,13 @@ impl Epoch {
         } in &self.candidates
         {
             let (node, capacity) = (*node, *capacity);
-            let Some(before) = before.get(&node) else {
+            let Some((former_capacity, former_zone)) = former.settings_of(node) else {
                 continue;
             };
-            if before.capacity != capacity {
+            if former_capacity != capacity {
                 events.push(MemberEvent::Capacity { node, capacity });
             }
-            if before.zone != *zone {
+            if former_zone != zone.as_str() {
                 let zone = zone.clone();
                 events.push(MemberEvent::Zone { node, zone });
             }
@@ -187,5 +192,28 @@ mod tests {
         });
         assert_eq!(last.history.len(), EPOCHS_KEPT_MAX);
         assert_eq!(last.history.last().unwrap().epoch, 199);
+    }
+
+    #[test]
+    fn the_first_commit_names_capacities_and_zones() {
+        let first = Epoch {
+            candidates: Vec::new(),
+            ..epoch(1, &[1, 2], 1)
+        };
+        let mut next = epoch(2, &[1, 2], 1);
+        let (capacity, zone) = (3, "rack-2".to_owned());
+        next.candidates[0].capacity = capacity;
+        next.candidates[1].zone.clone_from(&zone);
+        let events = [
+            MemberEvent::Capacity {
+                node: NodeId(1),
+                capacity,
+            },
+            MemberEvent::Zone {
+                node: NodeId(2),
+                zone,
+            },
+        ];
+        assert_eq!(next.events_since(&first), events);
     }
 }
