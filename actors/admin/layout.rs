@@ -217,6 +217,9 @@ fn describe(member: &Member, ring: &Ring, gossip: &Gossip, now: Moment) -> Clust
     let profile = published.map(|own| own.profile.clone()).unwrap_or_default();
     // The list hears of a new lineage some time after the ring.
     let is_lost = ring.layout().lineage().has_lost(member.node);
+    let (next_capacity, next_zone) = (member.capacity(), member.zone());
+    let committed = ring.layout().state().epoch.settings_of(member.node);
+    let (capacity, zone) = committed.unwrap_or((next_capacity, next_zone));
     ClusterMember {
         node: member.node,
         state: match is_lost || gossip.list().is_lost(member.node) {
@@ -225,8 +228,10 @@ fn describe(member: &Member, ring: &Ring, gossip: &Gossip, now: Moment) -> Clust
         },
         client: profile.client,
         bridge: profile.bridge,
-        zone: member.zone().to_owned(),
-        capacity: member.capacity(),
+        zone: zone.to_owned(),
+        capacity,
+        staged_zone: (next_zone != zone).then(|| next_zone.to_owned()),
+        staged_capacity: (next_capacity != capacity).then_some(next_capacity),
         is_up: gossip.phi(member.node, now) < PHI_DOWN,
         view: profile.progress.view,
         copied: profile.progress.copied,

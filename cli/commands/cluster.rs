@@ -4,6 +4,7 @@ mod init;
 mod plan;
 mod progress;
 
+use std::fmt::Display;
 use std::num::ParseIntError;
 
 use cartwheel::membership::MemberState;
@@ -318,10 +319,20 @@ fn cells(member: &ClusterMember) -> [String; HEADINGS.len()] {
         if member.is_up { "yes" } else { "no" }.to_owned(),
         or_dash(&member.client),
         or_dash(&member.bridge),
-        or_dash(&member.zone),
-        member.capacity.to_string(),
+        with_staged(
+            or_dash(&member.zone),
+            member.staged_zone.as_deref().map(or_dash),
+        ),
+        with_staged(member.capacity, member.staged_capacity),
         member.view.epoch.to_string(),
     ]
+}
+
+fn with_staged<T: Display>(committed: T, staged: Option<T>) -> String {
+    match staged {
+        Some(staged) => format!("{committed} (staged: {staged})"),
+        None => committed.to_string(),
+    }
 }
 
 /// What operators have decided, and whether a node that leaves is still needed.
@@ -353,5 +364,16 @@ mod tests {
         assert_eq!(state(&leaving), "leaving, has data");
         leaving.has_data = false;
         assert_eq!(state(&leaving), "left: may be stopped");
+    }
+
+    #[test]
+    fn a_staged_setting_is_not_shown_as_a_fact() {
+        let mut member = progress::tests::member(1, true);
+        member.staged_zone = Some("rack-2".to_owned());
+        member.staged_capacity = Some(2);
+        assert_eq!(
+            cells(&member)[5..7],
+            ["- (staged: rack-2)", "1 (staged: 2)"]
+        );
     }
 }

@@ -96,6 +96,8 @@ async fn a_new_node_takes_the_place_of_an_old_one_while_clients_write() {
     cluster.serves(4).await;
     until_linked(&cluster, &cluster.bridge(4)).await;
     operate(&cluster, &["set", "capacity", "4", "2"]).await;
+    let staged = operate(&cluster, &["set", "capacity", "2", "3"]).await;
+    assert!(staged.contains("1 (staged: 3)"), "{staged}");
     operate(&cluster, &["clear"]).await;
     operate(&cluster, &["set", "zone", "4", "rack-4"]).await;
     operate(&cluster, &["replace", "1", "4"]).await;

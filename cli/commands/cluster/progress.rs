@@ -111,6 +111,8 @@ pub(super) mod tests {
             bridge: String::new(),
             zone: String::new(),
             capacity: 1,
+            staged_zone: None,
+            staged_capacity: None,
             is_up,
             view: END,
             copied: 2,

@@ -95,10 +95,14 @@ pub struct ClusterMember {
     pub client: String,
     /// Its address for nodes.
     pub bridge: String,
-    /// Its zone.
+    /// Its zone by the layout; of a node that is no member, the one with which it would join.
     pub zone: String,
-    /// Its share of the data, relative to the other members.
+    /// Its share of the data relative to the other members, likewise.
     pub capacity: u32,
+    /// Another zone that the member gets with the next commit.
+    pub staged_zone: Option<String>,
+    /// Another capacity that the member gets with the next commit.
+    pub staged_capacity: Option<u32>,
     /// Whether it was heard of lately.
     pub is_up: bool,
     /// The layout that it follows.

@@ -220,6 +220,8 @@ fn cluster() -> ClusterDescription {
         bridge: "10.0.0.1:7401".to_owned(),
         zone: "rack-1".to_owned(),
         capacity: 1,
+        staged_zone: Some("rack-2".to_owned()),
+        staged_capacity: None,
         is_up: true,
         view: VIEW,
         copied: 1,
