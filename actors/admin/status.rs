@@ -123,6 +123,9 @@ impl StatusAdmin {
         let lanes = self.links.lanes().iter().map(Snapshot::current);
         let lanes: Vec<Arc<Lane>> = lanes.collect();
         let peers = lanes.first().into_iter().flat_map(|lane| lane.iter());
+        // A node that has left keeps its links, since it may join again, but nobody misses it.
+        let (ring, gossip) = (self.shards.ring.current(), self.members.current());
+        let peers = peers.filter(|(peer, _)| !ring.has_left(**peer, gossip.list()));
         let status = peers.map(|(peer, link)| {
             let own = lanes.iter().filter_map(|lane| lane.get(peer));
             let up = own.filter(|link| link.is_up()).count();

@@ -23,6 +23,12 @@ impl Ring {
         self.layout.member(node).is_some() || departed.any(|former| former.node == node)
     }
 
+    /// Whether a node was told to leave, owns nothing, and has handed on all that it had.
+    pub fn has_left(&self, node: NodeId, list: &MemberList) -> bool {
+        let state = list.get(node).map(|member| member.command.state);
+        state == Some(MemberState::Leaving) && !self.may_have_data(node, list)
+    }
+
     /// Whether a node was told to leave, and has reported that it has no record in the newest epoch.
     pub fn is_drained(&self, node: NodeId, list: &MemberList) -> bool {
         let view = self.layout.view();

@@ -122,6 +122,9 @@ async fn a_new_node_takes_the_place_of_an_old_one_while_clients_write() {
     assert!(written > 0);
     assert_eq!(cluster.ends(1).await, Some(0));
     assert!(cluster.logged(1).contains("has left the cluster"));
+    // Node 2 has seen the end of the change, and so the last report of node 1.
+    let peers = cluster.client_of(2).await.status().await.unwrap().peers;
+    assert!(peers.iter().all(|peer| peer.node.0 != 1), "{peers:?}");
     for node in 2..=4 {
         let bucket = cluster.client_of(node).await.bucket("default");
         for key in (0..written).map(|number| format!("key-{number}")) {
