@@ -3,6 +3,7 @@
 mod anti_entropy;
 mod comparison;
 mod deliveries;
+mod dirty_marks;
 mod foreground;
 mod hint_store;
 mod pulls;

@@ -25,6 +25,7 @@ use futures::future::join_all;
 use tokio::sync::Semaphore;
 
 use super::HintStoreParts;
+use super::dirty_marks::{marks_for, post_removals};
 use super::foreground::{end_step, foreground};
 use super::trees::sums;
 use crate::runtime::ReadRange;
@@ -74,6 +75,13 @@ impl HintStoreParts {
         for owner in owners.into_iter().filter(is_former) {
             let Delivered { tried, delivered } = self.hand_on_hints_for(owner, pace).await?;
             tracing::info!(%owner, tried, delivered, "handed on what a node that has left has missed");
+        }
+        // Only a comparison by its owner removes a mark otherwise, and a former member compares no more.
+        let dirty = self.ledger.lock().dirty_owners();
+        for owner in dirty.into_iter().filter(is_former) {
+            let read = self.ranges.send(ReadRange(marks_for(owner))).await;
+            let marks = read.unwrap_or(Err(RequestError::overloaded()))?.entries;
+            post_removals(&self.shards, marks.into_iter().map(|(key, _)| key));
         }
         Ok(())
     }

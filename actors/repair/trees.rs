@@ -1,6 +1,5 @@
 //! The trees of a node, which are those of its shards, and the requests of other owners for them.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use cartwheel::failpoints::{self, PlantedBug};
@@ -14,14 +13,15 @@ use cartwheel::message::tree::{
 };
 use cartwheel::node::{NodeId, ShardId};
 use cartwheel::ring::shard_of;
-use cartwheel::store::{DirtySlice, Family, Range, SliceId, StoredKey, hint_recorded};
+use cartwheel::store::{Family, Range, SliceId, StoredKey, hint_recorded};
 use cartwheel::time::WallTime;
 
 use super::AntiEntropyParts;
+use super::dirty_marks::{marks_for, post_removals};
 use crate::bridge::Router;
 use crate::cluster::SaveMark;
 use crate::runtime::post;
-use crate::shard::{ReadSums, RemoveMarks, ShardDispatcher};
+use crate::shard::{ReadSums, ShardDispatcher};
 
 impl AntiEntropyParts {
     /// Adds the handlers of requests from other owners.
@@ -136,26 +136,9 @@ impl AntiEntropyParts {
     /// Removes the marks for an owner from before a time. One that is written again at the same moment may go
     /// with them: marks are for people, and the next comparison finds everything anyway.
     async fn remove_marks(&self, owner: NodeId, before: WallTime) -> Result<(), RequestError> {
-        let (from, until) = DirtySlice::range_of(owner);
-        let marks = Range {
-            family: Family::Hints,
-            from,
-            until,
-            entries_max: usize::MAX,
-            bytes_max: RANGE_BYTES_MAX,
-        };
-        let marks = self.read(marks).await?.entries.into_iter();
+        let marks = self.read(marks_for(owner)).await?.entries.into_iter();
         let marks = marks.filter(|(_, value)| hint_recorded(value) < Some(before));
-        let marks = marks.filter_map(|(key, _)| DirtySlice::parse(&key));
-        let shards = self.shards.shards();
-        let mut by_shard = BTreeMap::<_, Vec<_>>::new();
-        for mark in marks {
-            let shard = shard_of(mark.slice.partition, shards);
-            by_shard.entry(shard).or_default().push(mark);
-        }
-        for (shard, marks) in by_shard {
-            post(&self.shards.replicas[shard.index()], RemoveMarks(marks));
-        }
+        post_removals(&self.shards, marks.map(|(key, _)| key));
         Ok(())
     }
 

@@ -43,6 +43,12 @@ impl HintLedger {
         with_hints.map(|(owner, _)| owner).collect()
     }
 
+    /// The owners that had dirty slices at the last count.
+    pub fn dirty_owners(&self) -> Vec<NodeId> {
+        let dirty = self.counts.owners().filter(|(_, own)| own.dirty_slices > 0);
+        dirty.map(|(owner, _)| owner).collect()
+    }
+
     /// Notes deliveries to an owner.
     pub fn delivered(&mut self, owner: NodeId, records: u64, now: Moment) {
         if records > 0 {

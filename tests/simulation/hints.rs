@@ -2,11 +2,13 @@
 
 use std::time::Duration;
 
+use cartwheel::membership::MemberState;
 use cartwheel::message::client::{HintsForOwner, RequestError};
 use cartwheel::node::NodeId;
 use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, secs};
 
 use crate::cases::keys::of_the_first_three;
+use crate::cases::leaving::{NODES, change};
 
 /// The owner that misses writes.
 const AWAY: u64 = 3;
@@ -88,6 +90,36 @@ fn writes_go_on_when_there_is_no_room_for_hints() {
         .at(secs(9), Fault::Restart(vec![AWAY]))
         .run();
     report.assert_clean();
+}
+
+#[test]
+fn the_dirty_slices_of_a_removed_node_go() {
+    Simulation::from_seed(2)
+        .named("dirty slices of a removed node")
+        .nodes(NODES)
+        .may_lose([AWAY])
+        .configure(|config| config.repair.hint_owner_bytes_max = 0)
+        .at_most(secs(200))
+        .client("alice", |cluster| async move {
+            let others: Vec<u64> = (1..=NODES).filter(|node| *node != AWAY).collect();
+            let is_dirty = |own: &HintsForOwner| own.dirty_slices > 0;
+            cluster.until(secs(3)).await;
+            fill_carts(&cluster).await?;
+            cluster.until(secs(30)).await;
+            if !hints(&cluster, &others).await?.iter().any(is_dirty) {
+                cluster.fail("no slice is dirty before the removal");
+            }
+            change(&cluster, 1, AWAY, MemberState::Removed).await?;
+            cluster.sleep(secs(15)).await;
+            let left = hints(&cluster, &others).await?;
+            if left.iter().any(is_dirty) {
+                cluster.fail(format!("{left:?} after the removal"));
+            }
+            Ok(())
+        })
+        .at(secs(2), Fault::Kill(vec![AWAY]))
+        .run()
+        .assert_clean();
 }
 
 /// No owner would ever get the record.
