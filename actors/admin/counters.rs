@@ -23,6 +23,7 @@ impl StatusAdmin {
             coordinators,
             replicas,
             scrubbed: *self.scrubbed.lock(),
+            disk: self.disk(),
             lists: *self.lists.lock(),
             restarts: self.restarts(),
             gossip_rounds: self.members.current().rounds(),

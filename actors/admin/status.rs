@@ -1,18 +1,19 @@
 //! The status of the node.
 
 use std::future::ready;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use cartwheel::counters::{OutcomeCounters, ScrubCounters};
 use cartwheel::handoff::HintLedger;
 use cartwheel::message::client::{
-    Counters, ExtensionStatus, Hints, HintsDescription, PeerStatus, ShardStatus, Status,
-    StatusDescription,
+    ClockStatus, Counters, ExtensionStatus, Hints, HintsDescription, PeerStatus, ShardStatus,
+    Status, StatusDescription,
 };
+use cartwheel::store::{DiskUsage, ReplicaStore};
 use cartwheel::time::Moment;
 
 use crate::bridge::{Lane, Links, PeerIdentity, Router};
-use crate::cluster::Members;
+use crate::cluster::{ClusterClock, Members};
 use crate::extension::Inspection;
 use crate::runtime::{Board, Snapshot, StoreRebuild};
 use crate::shard::{PeerStates, ShardDispatcher, ShardFigures};
@@ -40,6 +41,14 @@ pub struct StatusAdmin {
     pub identity: PeerIdentity,
     /// The machine.
     pub host: Arc<dyn HostFacts>,
+    /// The start of the node.
+    pub started: Moment,
+    /// Does not keep the store open: handlers may outlive it at the end of the node.
+    pub store: Weak<dyn ReplicaStore>,
+    /// The offsets of the peers' clocks.
+    pub cluster_clock: ClusterClock,
+    /// The largest allowed offset of this node's clock.
+    pub clock_limit_ms: u64,
     /// Counts restarts.
     pub supervision: Arc<Supervision>,
     /// The shards.
@@ -88,12 +97,29 @@ impl StatusAdmin {
             process_id: self.host.process_id(),
             cpu_us: self.host.cpu_us(),
             file_system: self.host.file_system(),
+            disk: self.disk(),
+            clock: self.clock_status(),
+            uptime_ms: self.millis_since(self.started),
             restarts: self.supervision.restarts(),
             rebuild: self.rebuild.describe(self.shards.clock.now()),
             shards: described.collect(),
             peers: self.peers(&shards),
             extensions: self.extensions().await,
         }
+    }
+
+    pub(super) fn disk(&self) -> Option<DiskUsage> {
+        self.store.upgrade()?.disk_usage()
+    }
+
+    fn clock_status(&self) -> Option<ClockStatus> {
+        let (offsets, clock) = (self.cluster_clock.offsets.current(), &self.shards.clock);
+        let behind_ms = (*offsets).as_ref()?.offset_ms(clock.now(), clock.wall());
+        Some(ClockStatus {
+            offset_ms: behind_ms.unsigned_abs(),
+            is_ahead: behind_ms < 0,
+            limit_ms: self.clock_limit_ms,
+        })
     }
 
     /// What the shards have reported.

@@ -150,6 +150,10 @@ impl Routes<'_> {
         StatusAdmin {
             identity: self.identity.clone(),
             host: Arc::clone(&self.options.host),
+            started: self.shards.clock.now(),
+            store: Arc::downgrade(&self.options.runtime.store),
+            cluster_clock: self.cluster_clock.clone(),
+            clock_limit_ms: self.options.config.lww.max_offset_ms.into(),
             supervision: Arc::clone(&self.supervision),
             shards: Arc::clone(&self.shards),
             links: self.links.clone(),

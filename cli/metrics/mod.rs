@@ -85,6 +85,7 @@ fn label_of(node: &CountersDescription) -> Label {
 mod tests {
     use cartwheel::counters::{CoordinatorCounters, OutcomeCounters, ReplicaCounters};
     use cartwheel::node::NodeId;
+    use cartwheel::store::DiskUsage;
 
     use super::*;
 
@@ -99,6 +100,11 @@ mod tests {
             coordinators,
             replicas: ReplicaCounters::default(),
             scrubbed: None,
+            disk: Some(DiskUsage {
+                data_bytes: 300,
+                free_bytes: 700,
+                reserve_bytes: 100,
+            }),
             lists: OutcomeCounters::default(),
             restarts: vec![("hint store".to_owned(), 2)],
             gossip_rounds: 60,
@@ -117,6 +123,8 @@ mod tests {
              cartwheel_gossip_rounds_total{node=\"node-2\"} 60\n",
             "cartwheel_requests_total{node=\"node-2\",kind=\"put\",outcome=\"timed_out\"} 7\n",
             "cartwheel_actor_restarts_total{node=\"node-1\",actor=\"hint store\"} 2\n",
+            "cartwheel_data_bytes{node=\"node-1\"} 300\n",
+            "cartwheel_disk_free_bytes{node=\"node-2\"} 700\n",
             "# TYPE cartwheel_peers gauge\ncartwheel_peers{node=\"node-1\",state=\"up\"} 0\n",
         ] {
             assert!(text.contains(lines), "{lines} in {text}");

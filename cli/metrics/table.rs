@@ -3,6 +3,7 @@
 use cartwheel::counters::{OutcomeCounters, ScrubCounters};
 use cartwheel::failure::PeerState;
 use cartwheel::message::client::{CountersDescription, HintsForOwner};
+use cartwheel::store::DiskUsage;
 use prometheus_client::metrics::MetricType;
 
 /// A counter or gauge. The format puts `cartwheel_` before its name, and `_total` behind that of a counter.
@@ -19,7 +20,7 @@ pub type Sample = (Vec<Label>, u64);
 
 pub type Label = (&'static str, String);
 
-pub const METRICS: [Metric; 23] = [
+pub const METRICS: [Metric; 25] = [
     Metric {
         name: "requests",
         help: "Requests by kind and outcome. The node that forwards one counts it by its own kind, too.",
@@ -153,6 +154,18 @@ pub const METRICS: [Metric; 23] = [
         samples: |node| one(node.gossip_rounds),
     },
     Metric {
+        name: "data_bytes",
+        help: "Bytes of the store on its disk: tables and logs.",
+        kind: MetricType::Gauge,
+        samples: |node| disk(node, |disk| disk.data_bytes),
+    },
+    Metric {
+        name: "disk_free_bytes",
+        help: "Bytes that the node can still write to the file system of its store.",
+        kind: MetricType::Gauge,
+        samples: |node| disk(node, |disk| disk.free_bytes),
+    },
+    Metric {
         name: "peers",
         help: "Peers by state, as the node sees them.",
         kind: MetricType::Gauge,
@@ -166,6 +179,10 @@ fn one(value: u64) -> Vec<Sample> {
 
 fn scrubbed(node: &CountersDescription, value: fn(ScrubCounters) -> u64) -> Vec<Sample> {
     node.scrubbed.map(value).map(one).unwrap_or_default()
+}
+
+fn disk(node: &CountersDescription, value: fn(DiskUsage) -> u64) -> Vec<Sample> {
+    node.disk.map(value).map(one).unwrap_or_default()
 }
 
 fn requests(node: &CountersDescription) -> Vec<Sample> {

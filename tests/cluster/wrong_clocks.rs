@@ -32,6 +32,11 @@ fn a_node_whose_clock_is_off_refuses_last_writer_wins_writes_and_serves_all_else
         };
         assert!((9_000..=10_001).contains(offset_ms), "{offset_ms}");
         assert_eq!(*limit_ms, 500);
+        let clock = wrong.status().await.unwrap().clock.unwrap();
+        assert!(
+            clock.is_ahead && clock.offset_ms > clock.limit_ms,
+            "{clock:?}"
+        );
         wrong
             .bucket("default")
             .put("key", "v")

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::{HintsForOwner, PeerStatus};
 use crate::counters::{CoordinatorCounters, OutcomeCounters, ReplicaCounters, ScrubCounters};
 use crate::node::NodeId;
+use crate::store::DiskUsage;
 
 /// Requests the counters of a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,6 +22,8 @@ pub struct CountersDescription {
     pub replicas: ReplicaCounters,
     /// The contents of its store; `None` until the scrub has read all of it once.
     pub scrubbed: Option<ScrubCounters>,
+    /// The size of its store and the free space; `None` for a store without a disk.
+    pub disk: Option<DiskUsage>,
     /// Pages of keys that clients have requested.
     pub lists: OutcomeCounters,
     /// Restarts by the name of the actor.

@@ -35,8 +35,8 @@ pub use list::{List, Listed};
 pub use repair::{PeerComparisons, Repair, RepairChange, RepairDescription, SliceProof};
 pub use reply::ClientReply;
 pub use status::{
-    ExtensionState, ExtensionStatus, Locate, Located, MemberDescription, PeerStatus, Ring,
-    RingDescription, ShardStatus, Status, StatusDescription,
+    ClockStatus, ExtensionState, ExtensionStatus, Locate, Located, MemberDescription, PeerStatus,
+    Ring, RingDescription, ShardStatus, Status, StatusDescription,
 };
 pub use tombstone::{Tombstone, TombstoneDescription, TombstoneWait};
 pub use transfers::{TransferDescription, TransferWait, Transfers, TransfersDescription};

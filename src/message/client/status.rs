@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::TransferDescription;
 use crate::failure::PeerState;
 use crate::node::{NodeId, StoreId};
+use crate::store::DiskUsage;
 
 /// Requests the status of a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,6 +31,12 @@ pub struct StatusDescription {
     pub cpu_us: u64,
     /// The file system under the data.
     pub file_system: String,
+    /// The size of its store and the free space; `None` for a store without a disk.
+    pub disk: Option<DiskUsage>,
+    /// The offset of its clock; `None` until the first measurement.
+    pub clock: Option<ClockStatus>,
+    /// Milliseconds since the start.
+    pub uptime_ms: u64,
     /// Restarts of all actors since the start.
     pub restarts: u64,
     /// The copy of what a new or restored store lacks; `None` if it replies to all reads.
@@ -40,6 +47,17 @@ pub struct StatusDescription {
     pub peers: Vec<PeerStatus>,
     /// One entry per extension.
     pub extensions: Vec<ExtensionStatus>,
+}
+
+/// The offset of a node's wall clock from the median of all clocks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClockStatus {
+    /// The part of the offset that round trips can't explain, in milliseconds.
+    pub offset_ms: u64,
+    /// Whether the clock is ahead of the median.
+    pub is_ahead: bool,
+    /// The offset over which the node refuses to stamp writes.
+    pub limit_ms: u64,
 }
 
 /// The status of a shard.

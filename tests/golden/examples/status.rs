@@ -7,12 +7,13 @@ use cartwheel::counters::{
 };
 use cartwheel::failure::PeerState;
 use cartwheel::message::client::{
-    Counters, CountersDescription, ExtensionState, ExtensionStatus, Founding, FoundingDescription,
-    Hints, HintsDescription, HintsForOwner, Locate, Located, MemberDescription, PeerComparisons,
-    PeerStatus, Repair, RepairChange, RepairDescription, Ring, RingDescription, ShardStatus,
-    SliceProof, Status, StatusDescription,
+    ClockStatus, Counters, CountersDescription, ExtensionState, ExtensionStatus, Founding,
+    FoundingDescription, Hints, HintsDescription, HintsForOwner, Locate, Located,
+    MemberDescription, PeerComparisons, PeerStatus, Repair, RepairChange, RepairDescription, Ring,
+    RingDescription, ShardStatus, SliceProof, Status, StatusDescription,
 };
 use cartwheel::node::{NodeId, StoreId};
+use cartwheel::store::DiskUsage;
 use cartwheel::version::SecretDigest;
 
 use super::{Example, reply, request};
@@ -132,6 +133,13 @@ fn status() -> StatusDescription {
         process_id: 4242,
         cpu_us: 1_500_000,
         file_system: "ext4".to_owned(),
+        disk: Some(disk()),
+        clock: Some(ClockStatus {
+            offset_ms: 12,
+            is_ahead: true,
+            limit_ms: 500,
+        }),
+        uptime_ms: 60_000,
         restarts: 4,
         rebuild: None,
         shards: vec![shard()],
@@ -148,6 +156,14 @@ fn status() -> StatusDescription {
             ),
             extension("index", ExtensionState::Ended { cause: cause() }),
         ],
+    }
+}
+
+fn disk() -> DiskUsage {
+    DiskUsage {
+        data_bytes: 3 << 30,
+        free_bytes: 40 << 30,
+        reserve_bytes: 2 << 30,
     }
 }
 
@@ -194,6 +210,7 @@ fn counters() -> CountersDescription {
             ghosts: 5,
             ghost_bytes: 40,
         }),
+        disk: Some(disk()),
         lists: outcomes(50),
         restarts: vec![("coordinator".to_owned(), 1), ("replica".to_owned(), 0)],
         gossip_rounds: 3600,

@@ -14,19 +14,20 @@ use cartwheel::listing::CursorError;
 use cartwheel::membership::MemberState;
 use cartwheel::merkle::StoreAge;
 use cartwheel::message::client::{
-    BucketCreate, BucketDescription, BucketList, Cluster, ClusterDescription, ClusterMember,
-    Counters, CountersDescription, Delete, DeleteBatch, Deleted, Explain, ExplainEvent,
-    ExplainStep, ExtensionState, ExtensionStatus, Founding, FoundingDescription, Get, GetBatch,
-    Got, Hints, HintsDescription, HintsForOwner, LayoutCancel, LayoutCommit, LayoutHistory,
-    LayoutPlan, LayoutStage, List, Listed, Locate, Located, MemberChange, MemberDescription,
-    MemberShare, Outcomes, PeerComparisons, PeerStatus, PlanWarning, PlannedLayout, Put, PutBatch,
-    PutDone, QuorumOptions, Repair, RepairChange, RepairDescription, RequestError, Ring,
-    RingDescription, ShardStatus, Sibling, SliceProof, StagedChange, Status, StatusDescription,
-    Tombstone, TombstoneDescription, TombstoneWait, TransferDescription, TransferWait, Transfers,
-    TransfersDescription,
+    BucketCreate, BucketDescription, BucketList, ClockStatus, Cluster, ClusterDescription,
+    ClusterMember, Counters, CountersDescription, Delete, DeleteBatch, Deleted, Explain,
+    ExplainEvent, ExplainStep, ExtensionState, ExtensionStatus, Founding, FoundingDescription, Get,
+    GetBatch, Got, Hints, HintsDescription, HintsForOwner, LayoutCancel, LayoutCommit,
+    LayoutHistory, LayoutPlan, LayoutStage, List, Listed, Locate, Located, MemberChange,
+    MemberDescription, MemberShare, Outcomes, PeerComparisons, PeerStatus, PlanWarning,
+    PlannedLayout, Put, PutBatch, PutDone, QuorumOptions, Repair, RepairChange, RepairDescription,
+    RequestError, Ring, RingDescription, ShardStatus, Sibling, SliceProof, StagedChange, Status,
+    StatusDescription, Tombstone, TombstoneDescription, TombstoneWait, TransferDescription,
+    TransferWait, Transfers, TransfersDescription,
 };
 use cartwheel::message::hello::{Hello, Speaker, StoreState, Welcome};
 use cartwheel::message::{Kind, TABLE};
+use cartwheel::store::DiskUsage;
 use cartwheel::version::{Attributes, ConflictRule, ContextError, Dot};
 
 use super::document::Document;
@@ -50,12 +51,14 @@ fn structs() -> Vec<(&'static str, Shape)> {
         BucketCreate,
         BucketDescription,
         BucketList,
+        ClockStatus,
         Cluster,
         ClusterDescription,
         ClusterMember,
         Delete,
         DeleteBatch,
         Deleted,
+        DiskUsage,
         Dot,
         EpochRecord,
         Explain,
@@ -67,9 +70,6 @@ fn structs() -> Vec<(&'static str, Shape)> {
         Get,
         GetBatch,
         Got,
-        Hints,
-        HintsDescription,
-        HintsForOwner,
         Hello,
         Issued,
         LayoutCancel,
@@ -119,6 +119,9 @@ fn counters() -> Vec<(&'static str, Shape)> {
         CoordinatorCounters,
         Counters,
         CountersDescription,
+        Hints,
+        HintsDescription,
+        HintsForOwner,
         OutcomeCounters,
         OverloadCounters,
         ReplicaCounters,
