@@ -17,6 +17,7 @@ pub mod failpoints;
 pub mod failure;
 pub mod fixed_settings;
 pub mod handoff;
+pub mod health;
 pub mod key;
 pub mod layout;
 pub mod limits;

@@ -1,0 +1,86 @@
+//! What is wrong with each member.
+
+use super::cause::Cause;
+use super::connectivity::unreachable_from;
+use super::observations::Observations;
+use crate::membership::MemberState;
+use crate::message::client::{ClusterMember, ExtensionState, StatusDescription};
+use crate::store::DiskPressure;
+
+/// Shards report every few milliseconds, but a busy machine may hold one up for seconds.
+const BLOCKED_MS: u64 = 10_000;
+
+/// The causes of all members, by id.
+pub(super) fn causes(seen: &Observations<'_>) -> Vec<Cause> {
+    let mut causes = Vec::new();
+    for member in &seen.cluster.members {
+        let status = seen.status(member.node);
+        match status.filter(|_| member.state != MemberState::Removed) {
+            Some(status) => causes.extend(of_running(seen, status)),
+            None => causes.extend(of_absent(seen, member)),
+        }
+    }
+    causes
+}
+
+/// Nobody misses a node without data, unless a change waits for it.
+fn of_absent(seen: &Observations<'_>, member: &ClusterMember) -> Option<Cause> {
+    let (node, is_removed) = (member.node, member.state == MemberState::Removed);
+    if seen.cluster.waits_for.contains(&node) {
+        let epoch = seen.cluster.view.epoch;
+        Some(Cause::ChangeWaits {
+            node,
+            epoch,
+            is_removed,
+        })
+    } else if is_removed {
+        member.has_data.then_some(Cause::RemovedOwner { node })
+    } else {
+        member.has_data.then_some(Cause::Down { node })
+    }
+}
+
+fn of_running(seen: &Observations<'_>, status: &StatusDescription) -> Vec<Cause> {
+    let (node, mut causes) = (status.node, Vec::new());
+    let from = unreachable_from(seen, status);
+    if !from.is_empty() {
+        causes.push(Cause::Unreachable { node, from });
+    }
+    if status.rebuild.is_some() {
+        causes.push(Cause::Rebuilding { node });
+    }
+    if let Some(disk) = status
+        .disk
+        .filter(|disk| disk.pressure() > DiskPressure::Normal)
+    {
+        causes.push(Cause::DiskPressure { node, disk });
+    }
+    if let Some(clock) = status
+        .clock
+        .filter(|clock| clock.offset_ms > clock.limit_ms)
+    {
+        causes.push(Cause::ClockOff { node, clock });
+    }
+    if status
+        .shards
+        .iter()
+        .any(|shard| shard.reported_ms >= BLOCKED_MS)
+    {
+        causes.push(Cause::Blocked { node });
+    }
+    for extension in &status.extensions {
+        let cause = match &extension.state {
+            ExtensionState::BackingOff { cause, .. } | ExtensionState::Ended { cause } => {
+                cause.clone()
+            }
+            ExtensionState::Shown(_) | ExtensionState::Silent => continue,
+        };
+        let extension = extension.name.clone();
+        causes.push(Cause::ExtensionFailed {
+            node,
+            extension,
+            cause,
+        });
+    }
+    causes
+}

@@ -1,0 +1,83 @@
+//! The health of a cluster: one verdict and its causes, from what its nodes report.
+//!
+//! A member is up if it has replied to whoever asks. Gossip takes some twenty seconds to notice the end of a node, so
+//! its opinion does not count here.
+
+mod availability;
+mod cause;
+mod connectivity;
+mod diagnosis;
+mod observations;
+
+use std::fmt;
+
+use serde::Serialize;
+
+pub use cause::Cause;
+pub use observations::Observations;
+
+/// The state of a cluster in one word.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Verdict {
+    /// Nothing needs an operator.
+    Healthy,
+    /// Every key is served at the quorums of its bucket, but something is wrong.
+    Degraded,
+    /// Some keys can't be read or written at the quorums of their bucket.
+    Unavailable,
+}
+
+/// A verdict with its causes. It is displayed as one line.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Health {
+    /// The state in one word.
+    pub verdict: Verdict,
+    /// The nodes that own data or may still have some, without the removed ones.
+    pub nodes: usize,
+    /// Those of them that have replied.
+    pub nodes_up: usize,
+    /// What is wrong, each thing once.
+    pub causes: Vec<Cause>,
+}
+
+impl Health {
+    /// Judges a cluster.
+    pub fn of(seen: &Observations<'_>) -> Self {
+        let mut causes = availability::causes(seen);
+        let is_available = causes.is_empty();
+        causes.extend(diagnosis::causes(seen));
+        let verdict = if !is_available {
+            Verdict::Unavailable
+        } else if causes.is_empty() {
+            Verdict::Healthy
+        } else {
+            Verdict::Degraded
+        };
+        let nodes = seen.data_nodes();
+        Self {
+            verdict,
+            nodes: nodes.len(),
+            nodes_up: nodes.iter().filter(|node| seen.is_up(**node)).count(),
+            causes,
+        }
+    }
+}
+
+impl fmt::Display for Health {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let verdict = match self.verdict {
+            Verdict::Healthy => "healthy",
+            Verdict::Degraded => "degraded",
+            Verdict::Unavailable => "unavailable for some keys",
+        };
+        write!(
+            out,
+            "{verdict}: {} of {} nodes are up",
+            self.nodes_up, self.nodes
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests;

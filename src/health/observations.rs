@@ -1,0 +1,36 @@
+//! The input of a verdict.
+
+use crate::bucket::Bucket;
+use crate::membership::MemberState;
+use crate::message::client::{ClusterDescription, RingDescription, StatusDescription};
+use crate::node::NodeId;
+
+/// The cluster as one node describes it, and what each member says of itself.
+#[derive(Clone, Copy, Debug)]
+pub struct Observations<'a> {
+    /// The members, and the open change of the layout.
+    pub cluster: &'a ClusterDescription,
+    /// The owners of the partitions.
+    pub ring: &'a RingDescription,
+    /// The policies, whose quorums decide whether keys are available.
+    pub buckets: &'a [Bucket],
+    /// The status of each member that has replied.
+    pub statuses: &'a [StatusDescription],
+}
+
+impl Observations<'_> {
+    pub(super) fn status(&self, node: NodeId) -> Option<&StatusDescription> {
+        self.statuses.iter().find(|status| status.node == node)
+    }
+
+    pub(super) fn is_up(&self, node: NodeId) -> bool {
+        self.status(node).is_some()
+    }
+
+    /// The nodes that the cluster needs: none that has left, was removed, or waits for its first commit.
+    pub(super) fn data_nodes(&self) -> Vec<NodeId> {
+        let members = self.cluster.members.iter();
+        let needed = members.filter(|own| own.has_data && own.state != MemberState::Removed);
+        needed.map(|member| member.node).collect()
+    }
+}

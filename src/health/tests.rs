@@ -1,0 +1,258 @@
+use super::{Cause, Health, Observations, Verdict};
+use crate::bucket::Bucket;
+use crate::failure::PeerState;
+use crate::layout::{Phase, View};
+use crate::membership::MemberState;
+use crate::message::client::{
+    ClockStatus, ClusterDescription, ClusterMember, ExtensionState, ExtensionStatus, PeerStatus,
+    RingDescription, StatusDescription, TransferDescription, TransferWait,
+};
+use crate::node::{NodeId, StoreId};
+use crate::store::DiskUsage;
+
+const VIEW: View = View {
+    epoch: 2,
+    phase: Phase::Settled,
+};
+
+/// A cluster whose partitions go round its members.
+struct World {
+    cluster: ClusterDescription,
+    ring: RingDescription,
+    bucket: Bucket,
+    statuses: Vec<StatusDescription>,
+}
+
+impl World {
+    fn of(nodes: u64) -> Self {
+        let list = |first: u64| -> Vec<NodeId> {
+            (0..nodes)
+                .map(|at| NodeId((first + at) % nodes + 1))
+                .collect()
+        };
+        Self {
+            cluster: ClusterDescription {
+                view: VIEW,
+                moving: 0,
+                waits_for: Vec::new(),
+                handing_on: Vec::new(),
+                members: (1..=nodes).map(member).collect(),
+            },
+            ring: RingDescription {
+                epoch: VIEW.epoch,
+                partitions: u32::try_from(nodes).unwrap(),
+                members: Vec::new(),
+                owners: (0..nodes).map(list).collect(),
+            },
+            bucket: Bucket::default_bucket(3),
+            statuses: (1..=nodes).map(status).collect(),
+        }
+    }
+
+    fn without(mut self, down: &[u64]) -> Self {
+        self.statuses.retain(|own| !down.contains(&own.node.0));
+        self
+    }
+
+    fn cut(&mut self, from: usize, to: u64) {
+        self.statuses[from - 1].peers.push(PeerStatus {
+            node: NodeId(to),
+            bridge: String::new(),
+            links_up: 0,
+            links: 1,
+            in_flight: 0,
+            state: PeerState::Down,
+            state_ms: 60_000,
+            cause: String::new(),
+            outages: 1,
+        });
+    }
+
+    fn health(&self) -> Health {
+        Health::of(&Observations {
+            cluster: &self.cluster,
+            ring: &self.ring,
+            buckets: std::slice::from_ref(&self.bucket),
+            statuses: &self.statuses,
+        })
+    }
+
+    fn messages(&self) -> Vec<String> {
+        self.health().causes.iter().map(Cause::message).collect()
+    }
+}
+
+fn member(node: u64) -> ClusterMember {
+    ClusterMember {
+        node: NodeId(node),
+        state: MemberState::Active,
+        client: String::new(),
+        bridge: String::new(),
+        zone: String::new(),
+        capacity: 1,
+        staged_zone: None,
+        staged_capacity: None,
+        is_up: true,
+        view: VIEW,
+        copied: VIEW.epoch,
+        has_data: true,
+    }
+}
+
+fn status(node: u64) -> StatusDescription {
+    StatusDescription {
+        node: NodeId(node),
+        store: StoreId(node),
+        version: String::new(),
+        cluster: String::new(),
+        epoch: VIEW.epoch,
+        process_id: 1,
+        cpu_us: 0,
+        file_system: String::new(),
+        disk: Some(disk(1000)),
+        clock: None,
+        uptime_ms: 60_000,
+        restarts: 0,
+        rebuild: None,
+        shards: Vec::new(),
+        peers: Vec::new(),
+        extensions: Vec::new(),
+    }
+}
+
+fn disk(free_mib: u64) -> DiskUsage {
+    DiskUsage {
+        data_bytes: 0,
+        free_bytes: free_mib << 20,
+        reserve_bytes: 100 << 20,
+    }
+}
+
+#[test]
+fn a_cluster_whose_nodes_all_reply_is_healthy_also_with_fewer_than_n() {
+    assert_eq!(
+        World::of(3).health().to_string(),
+        "healthy: 3 of 3 nodes are up"
+    );
+    assert_eq!(World::of(1).health().verdict, Verdict::Healthy);
+}
+
+#[test]
+fn a_node_that_does_not_reply_is_down_once_whatever_gossip_and_peers_say() {
+    let mut world = World::of(3).without(&[3]);
+    world.cut(1, 3);
+    world.cut(2, 3);
+    assert_eq!(world.health().to_string(), "degraded: 2 of 3 nodes are up");
+    assert_eq!(world.messages(), ["node-3 is down"]);
+}
+
+#[test]
+fn keys_are_unavailable_without_a_quorum_or_without_any_owner() {
+    let verdict = |nodes, down: &[u64]| World::of(nodes).without(down).health().verdict;
+    assert_eq!(verdict(3, &[2, 3]), Verdict::Unavailable);
+    assert_eq!(verdict(5, &[1, 2]), Verdict::Degraded, "fallbacks stand in");
+    let world = World::of(5).without(&[1, 2, 3]);
+    assert_eq!(world.health().verdict, Verdict::Unavailable);
+    assert!(world.messages()[0].starts_with("1 of 5 partitions"));
+    let mut strict = World::of(5).without(&[1, 2]);
+    strict.bucket.strict = true;
+    assert!(strict.messages()[0].starts_with("2 of 5 partitions"));
+}
+
+#[test]
+fn a_node_that_has_left_is_not_missed() {
+    let mut world = World::of(3);
+    world.cluster.members.push(ClusterMember {
+        state: MemberState::Leaving,
+        has_data: false,
+        ..member(4)
+    });
+    world.cut(1, 4);
+    assert_eq!(world.health().to_string(), "healthy: 3 of 3 nodes are up");
+}
+
+#[test]
+fn a_node_that_is_cut_off_is_named_once_unless_it_has_just_started() {
+    let mut world = World::of(3);
+    for (from, to) in [(1, 3), (2, 3), (3, 1), (3, 2)] {
+        world.cut(from, to);
+    }
+    assert_eq!(
+        world.messages(),
+        ["node-3 runs, but node-1, node-2 can't connect to it"]
+    );
+    world.statuses[2].uptime_ms = 100;
+    assert_eq!(world.health().verdict, Verdict::Healthy);
+}
+
+#[test]
+fn a_change_that_waits_for_an_absent_node_is_one_cause() {
+    let mut world = World::of(4).without(&[4]);
+    world.cluster.waits_for = vec![NodeId(3), NodeId(4)];
+    assert_eq!(
+        world.messages(),
+        ["the change to epoch 2 waits for node-4, which is down"]
+    );
+    world.cluster.members[3].state = MemberState::Removed;
+    assert!(world.health().causes[0].advice().contains("cluster cancel"));
+    world.cluster.waits_for.clear();
+    assert_eq!(
+        world.health().causes,
+        [Cause::RemovedOwner { node: NodeId(4) }]
+    );
+}
+
+#[test]
+fn an_owner_that_is_being_rebuilt_counts_for_no_read() {
+    let mut world = World::of(3);
+    world.statuses[0].rebuild = Some(TransferDescription {
+        from: None,
+        slices: 3,
+        copied_slices: 0,
+        records: 0,
+        of_records: 0,
+        per_second: 0,
+        eta_ms: None,
+        waits_for: TransferWait::Turn,
+    });
+    assert_eq!(
+        world.health().causes,
+        [Cause::Rebuilding { node: NodeId(1) }]
+    );
+    assert_eq!(world.without(&[2]).health().verdict, Verdict::Unavailable);
+}
+
+#[test]
+fn low_disks_degrade_and_full_ones_count_for_no_write() {
+    let mut world = World::of(3);
+    for (free_mib, verdict) in [(150, Verdict::Degraded), (90, Verdict::Unavailable)] {
+        world.statuses[0].disk = Some(disk(free_mib));
+        world.statuses[1].disk = Some(disk(free_mib));
+        assert_eq!(world.health().verdict, verdict);
+    }
+    assert!(world.messages()[1].starts_with("node-1 refuses puts: 90 MiB"));
+}
+
+#[test]
+fn a_wrong_clock_and_a_failed_extension_are_named_with_their_nodes() {
+    let mut world = World::of(3);
+    let clock = |offset_ms| ClockStatus {
+        offset_ms,
+        is_ahead: true,
+        limit_ms: 500,
+    };
+    world.statuses[0].clock = Some(clock(500));
+    world.statuses[1].clock = Some(clock(501));
+    world.statuses[2].extensions.push(ExtensionStatus {
+        name: "expiry".to_owned(),
+        restarts: 9,
+        state: ExtensionState::Ended {
+            cause: "it panicked".to_owned(),
+        },
+    });
+    let expected = [
+        "the clock of node-2 is 501 ms ahead, over the limit of 500 ms",
+        "extension expiry of node-3 has failed: it panicked",
+    ];
+    assert_eq!(world.messages(), expected);
+}
