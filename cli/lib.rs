@@ -33,6 +33,7 @@ mod policy;
 mod process_time;
 mod request_options;
 mod standard_streams;
+mod survey;
 mod tokens;
 mod transfer;
 mod usage_error;

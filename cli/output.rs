@@ -67,6 +67,25 @@ pub fn table(headings: &[&str]) -> Table {
     table
 }
 
+/// The width of a plain terminal.
+pub const COLUMNS: u16 = 80;
+
+/// Breaks a line between words so that it fits [`COLUMNS`], and indents the rest.
+pub fn wrapped(line: &str) -> String {
+    let (mut text, mut width) = (String::new(), 0);
+    for (number, word) in line.split(' ').enumerate() {
+        let len = word.chars().count();
+        if number > 0 {
+            let fits = width + 1 + len <= usize::from(COLUMNS);
+            text.push_str(if fits { " " } else { "\n  " });
+            width = if fits { width + 1 } else { 2 };
+        }
+        text.push_str(word);
+        width += len;
+    }
+    text
+}
+
 /// Name of a durability, as in the policy.
 pub fn durability(durability: BucketDurability) -> &'static str {
     match durability {
@@ -103,6 +122,16 @@ mod tests {
             readable(br"\xff"),
             r"\\xff",
             "distinct from the escaped byte"
+        );
+    }
+
+    #[test]
+    fn a_long_line_is_broken_between_words() {
+        let long = "x".repeat(76);
+        assert_eq!(wrapped("  a b"), "  a b");
+        assert_eq!(
+            wrapped(&format!("{long} fit next")),
+            format!("{long} fit\n  next")
         );
     }
 }

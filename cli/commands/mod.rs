@@ -11,6 +11,7 @@ mod dev;
 mod explain;
 mod export;
 mod get;
+mod health;
 mod hints;
 mod import;
 mod layout_history;
@@ -45,6 +46,7 @@ pub enum Command {
     Export(OnCluster<export::Export>),
     Explain(OnCluster<explain::Explain>),
     Bucket(OnCluster<bucket::Bucket>),
+    Health(OnCluster<health::Health>),
     Status(OnCluster<status::Status>),
     Hints(OnCluster<hints::Hints>),
     Counters(OnCluster<counters::Counters>),
@@ -86,6 +88,7 @@ pub fn run(arguments: Arguments, extensions: Vec<Extension>) -> Result<(), Failu
         Command::Export(on) => on.command.run(&on.target, format),
         Command::Explain(on) => on.command.run(&on.target, format),
         Command::Bucket(on) => on.command.run(&on.target, format),
+        Command::Health(on) => on.command.run(&on.target, format),
         Command::Status(on) => on.command.run(&on.target, format),
         Command::Hints(on) => on.command.run(&on.target, format),
         Command::Counters(on) => on.command.run(&on.target, format),

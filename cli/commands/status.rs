@@ -3,26 +3,32 @@
 use std::time::Duration;
 
 use cartwheel::failure::PeerState;
+use cartwheel::health::Health;
 use cartwheel::message::client::{
-    ExtensionState, ExtensionStatus, PeerStatus, ShardStatus, StatusDescription,
+    ClockStatus, ExtensionState, ExtensionStatus, PeerStatus, ShardStatus, StatusDescription,
     TransferDescription,
 };
 use cartwheel::node::NodeId;
-use cartwheel_client::Client;
+use cartwheel::store::DiskUsage;
 use clap::Args;
+use indicatif::HumanBytes;
 use serde::Serialize;
 
 use super::transfers::{time_left, waits_for};
 use crate::arguments::Target;
 use crate::connection;
 use crate::failure::Failure;
-use crate::members::{self, Reply};
 use crate::output::{self, Format};
+use crate::survey::{Survey, Surveyed};
 
-/// Show the state of every member
+/// The time over which requests are counted: shards report every few milliseconds.
+const RATE_WINDOW: Duration = Duration::from_millis(250);
+
+/// Show the verdict of `health`, and the state of every member
 ///
-/// The exit code is 0 if any node replies and 4 if none does. A member that does not reply is shown as
-/// unreachable; with -o json its status is null and its error gives the reason.
+/// The exit code is 0 if any node replies and 4 if none does: for a check, use `health`. A member that does
+/// not reply is down. With -o json: an array of the members, with more figures; the status of one that is
+/// down is null, and its error gives the reason.
 #[derive(Debug, Args)]
 pub struct Status {}
 
@@ -31,6 +37,8 @@ pub struct Status {}
 struct Member {
     node: NodeId,
     client: String,
+    zone: String,
+    requests_per_second: Option<u64>,
     /// None if it did not reply.
     status: Option<NodeStatus>,
     /// Reason why there is no status.
@@ -47,6 +55,9 @@ struct NodeStatus {
     process_id: u32,
     cpu_us: u64,
     file_system: String,
+    disk: Option<DiskUsage>,
+    clock: Option<ClockStatus>,
+    uptime_ms: u64,
     restarts: u64,
     rebuild: Option<TransferDescription>,
     shards: Vec<ShardStatus>,
@@ -56,21 +67,24 @@ struct NodeStatus {
 
 impl Status {
     pub fn run(self, target: &Target, format: Option<Format>) -> Result<(), Failure> {
-        let request = async |client: Client| client.status().await;
-        let replies = connection::block_on(members::ask_each(target, request))?;
-        let members: Vec<_> = replies.into_iter().map(Member::from).collect();
-        Ok(output::show(format, &members, |members| as_text(members))?)
+        let survey = connection::block_on(Survey::take(target, Some(RATE_WINDOW)))?;
+        let health = survey.health();
+        let members: Vec<_> = survey.members.into_iter().map(Member::from).collect();
+        Ok(output::show(format, &members, |members| {
+            as_text(&health, members)
+        })?)
     }
 }
 
-impl From<Reply<StatusDescription>> for Member {
-    fn from(reply: Reply<StatusDescription>) -> Self {
-        let (member, status, error) = reply.into_parts();
+impl From<Surveyed> for Member {
+    fn from(surveyed: Surveyed) -> Self {
         Self {
-            node: member.node,
-            client: member.client,
-            status: status.map(NodeStatus::from),
-            error,
+            node: surveyed.member.node,
+            client: surveyed.member.client,
+            zone: surveyed.member.zone,
+            requests_per_second: surveyed.requests_per_second,
+            error: surveyed.status.as_ref().err().cloned(),
+            status: surveyed.status.ok().map(NodeStatus::from),
         }
     }
 }
@@ -85,6 +99,9 @@ impl From<StatusDescription> for NodeStatus {
             process_id: status.process_id,
             cpu_us: status.cpu_us,
             file_system: status.file_system,
+            disk: status.disk,
+            clock: status.clock,
+            uptime_ms: status.uptime_ms,
             restarts: status.restarts,
             rebuild: status.rebuild,
             shards: status.shards,
@@ -97,44 +114,95 @@ impl From<StatusDescription> for NodeStatus {
 /// Shards report every few milliseconds.
 const SILENT_MS: u64 = 1000;
 
-const HEADINGS: [&str; 11] = [
+const HEADINGS: [&str; 8] = [
     "node",
-    "clients",
+    "address",
+    "zone",
     "state",
-    "process",
-    "cpu s",
-    "shards",
-    "in flight",
-    "answered",
-    "restarts",
-    "corrupt",
-    "links",
+    "data",
+    "free disk",
+    "req/s",
+    "version",
 ];
 
-fn as_text(members: &[Member]) -> String {
-    let mut table = output::table(&HEADINGS);
+fn as_text(health: &Health, members: &[Member]) -> String {
+    let causes = health.causes.iter();
+    let mut notes: Vec<String> = causes
+        .map(|cause| format!("- {}", cause.message()))
+        .collect();
+    notes.extend(clock_line(members));
     for member in members {
-        let mut row = vec![member.node.to_string(), member.client.clone()];
-        match &member.status {
-            Some(status) => row.extend(cells(status)),
-            None => row.push("unreachable".to_owned()),
-        }
-        table.add_row(row);
+        notes.extend(rebuild_line(member));
+        notes.extend(fault_line(member));
+        notes.extend(shard_lines(member));
+        notes.extend(peer_lines(member));
+        notes.extend(extension_lines(member));
+        let error = member.error.as_ref();
+        notes.extend(error.map(|error| format!("{}: {error}", member.node)));
     }
-    let errors = members.iter().filter_map(|member| {
-        let error = member.error.as_ref()?;
-        Some(format!("{}: {error}", member.node))
-    });
-    let rebuilds = members.iter().filter_map(rebuild_line);
-    let shards = members.iter().flat_map(shard_lines);
-    let peers = members.iter().flat_map(peer_lines);
-    let extensions = members.iter().flat_map(extension_lines);
-    let lines = [table.to_string()]
-        .into_iter()
-        .chain(rebuilds)
-        .chain(shards);
-    let lines: Vec<String> = lines.chain(peers).chain(extensions).chain(errors).collect();
+    let mut lines = vec![health.to_string(), table(members)];
+    lines.extend(notes.iter().map(|note| output::wrapped(note)));
     lines.join("\n")
+}
+
+fn table(members: &[Member]) -> String {
+    let mut table = output::table(&HEADINGS);
+    table.set_width(output::COLUMNS);
+    for member in members {
+        table.add_row(cells(member));
+    }
+    for column in table.column_iter_mut() {
+        column.set_padding((0, 1));
+    }
+    table.trim_fmt()
+}
+
+fn cells(member: &Member) -> [String; HEADINGS.len()] {
+    let status = member.status.as_ref();
+    let disk = status.and_then(|status| status.disk);
+    let state = match status {
+        None => "down",
+        Some(status) if status.rebuild.is_some() => "rebuilding",
+        Some(_) => "up",
+    };
+    let or_dash = |cell: Option<String>| cell.unwrap_or_else(|| "-".to_owned());
+    [
+        member.node.to_string(),
+        member.client.clone(),
+        or_dash((!member.zone.is_empty()).then(|| member.zone.clone())),
+        state.to_owned(),
+        or_dash(disk.map(|disk| HumanBytes(disk.data_bytes).to_string())),
+        or_dash(disk.map(|disk| HumanBytes(disk.free_bytes).to_string())),
+        or_dash(member.requests_per_second.map(|rate| rate.to_string())),
+        or_dash(status.map(|status| status.version.clone())),
+    ]
+}
+
+/// The offsets of all clocks from their median; a clock that is ahead has a positive one.
+fn clock_line(members: &[Member]) -> Option<String> {
+    let offsets = members.iter().filter_map(|member| {
+        let clock = member.status.as_ref()?.clock?;
+        let sign = match clock {
+            ClockStatus { offset_ms: 0, .. } => "",
+            ClockStatus { is_ahead: true, .. } => "+",
+            _ => "-",
+        };
+        Some(format!("{} {sign}{} ms", member.node, clock.offset_ms))
+    });
+    let offsets: Vec<String> = offsets.collect();
+    (!offsets.is_empty()).then(|| format!("clock offsets: {}", offsets.join(", ")))
+}
+
+/// The faults that a member has survived, if there were any.
+fn fault_line(member: &Member) -> Option<String> {
+    let status = member.status.as_ref()?;
+    let corrupt: u64 = status.shards.iter().map(|shard| shard.corrupt).sum();
+    let (node, restarts) = (member.node, status.restarts);
+    (corrupt > 0 || restarts > 0).then(|| {
+        format!(
+            "{node}: {restarts} restarts of actors and {corrupt} corrupt records since its start"
+        )
+    })
 }
 
 /// The progress of a member that rebuilds its store.
@@ -168,10 +236,10 @@ fn shard_lines(member: &Member) -> Vec<String> {
     silent.map(line).collect()
 }
 
-/// The peers that are slow or down for a member, one line each.
+/// The peers that are slow for a member, one line each. Those that are down are among the causes.
 fn peer_lines(member: &Member) -> Vec<String> {
     let peers = member.status.iter().flat_map(|status| &status.peers);
-    let peers = peers.filter(|peer| peer.state != PeerState::Up);
+    let peers = peers.filter(|peer| peer.state == PeerState::Slow);
     let line = |peer: &PeerStatus| {
         let (node, secs) = (member.node, peer.state_ms / 1000);
         let (peer, state, cause) = (peer.node, peer.state, &peer.cause);
@@ -208,31 +276,4 @@ fn shown(state: &ExtensionState) -> String {
         }
         ExtensionState::Ended { cause } => format!(" ended: {cause}"),
     }
-}
-
-fn cells(status: &NodeStatus) -> Vec<String> {
-    let sum = |part: fn(&ShardStatus) -> u64| status.shards.iter().map(part).sum::<u64>();
-    let peers = status.peers.iter();
-    let (up, links) = peers.fold((0, 0), |(up, links), peer| {
-        (up + u32::from(peer.links_up), links + u32::from(peer.links))
-    });
-    vec![
-        status
-            .rebuild
-            .as_ref()
-            .map_or("up", |_| "rebuilding")
-            .to_owned(),
-        status.process_id.to_string(),
-        format!(
-            "{}.{:02}",
-            status.cpu_us / 1_000_000,
-            status.cpu_us % 1_000_000 / 10_000
-        ),
-        status.shards.len().to_string(),
-        sum(|shard| shard.operations).to_string(),
-        sum(|shard| shard.answered).to_string(),
-        status.restarts.to_string(),
-        sum(|shard| shard.corrupt).to_string(),
-        format!("{up}/{links}"),
-    ]
 }

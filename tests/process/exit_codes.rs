@@ -164,6 +164,20 @@ async fn too_few_owners_is_code_3_with_how_many_are_up() {
         }
         assert!(command == "put" || !error.contains("may have been applied"));
     }
+    let health = run(&["health", "-o", "json", "--endpoint", &endpoint]).await;
+    assert_eq!(health.code, Some(3), "{health:?}");
+    let health: serde_json::Value = serde_json::from_str(&health.stdout).unwrap();
+    assert_eq!(health["verdict"], "unavailable");
+    assert_eq!(health["causes"][1]["message"], "node-2 is down");
+    run(&[
+        "health",
+        "--timeout",
+        "200",
+        "--endpoint",
+        &cluster.endpoint(2),
+    ])
+    .await
+    .failed(4);
 }
 
 /// They are connected and say nothing, so that the request is sent and its outcome open.

@@ -31,6 +31,11 @@ async fn three_nodes_take_keep_and_give_back_a_value_and_stop_when_asked() {
     run(&words(&["put", "default", "kept", "over the restart"]))
         .await
         .ok();
+    let health = run(&words(&["health"])).await.ok();
+    assert_eq!(health, "healthy: 3 of 3 nodes are up\n");
+    let status = run(&words(&["status"])).await.ok();
+    assert!(status.starts_with(&health), "{status}");
+    assert!(status.lines().all(|line| line.len() <= 80), "{status}");
     let counters = run(&words(&["counters"])).await.ok();
     let of_nodes = counters.matches("\ncartwheel_gossip_rounds_total{node=");
     assert_eq!(of_nodes.count(), 3, "{counters}");

@@ -1,0 +1,132 @@
+//! The status of every member, and the one rule for who is up: a member that replies at its address for clients.
+
+use std::time::{Duration, Instant};
+
+use cartwheel::bucket::Bucket;
+use cartwheel::health::{Health, Observations};
+use cartwheel::membership::MemberState;
+use cartwheel::message::client::{
+    ClusterDescription, ClusterMember, MemberDescription, RingDescription, StatusDescription,
+};
+use cartwheel_client::{Client, Error};
+
+use crate::arguments::Target;
+use crate::failure::Failure;
+use crate::members::{self, Reply};
+
+/// The cluster as one node describes it, with the reply of each member.
+pub struct Survey {
+    cluster: ClusterDescription,
+    ring: RingDescription,
+    buckets: Vec<Bucket>,
+    pub members: Vec<Surveyed>,
+}
+
+/// A member with its status.
+pub struct Surveyed {
+    pub member: MemberDescription,
+    /// Its status, or the reason why there is none.
+    pub status: Result<StatusDescription, String>,
+    /// `None` unless it was measured.
+    pub requests_per_second: Option<u64>,
+}
+
+/// A status, and the rate of requests before it.
+type Sample = (StatusDescription, Option<u64>);
+
+impl Survey {
+    /// Asks all members; with a window, each is watched so long for its rate of requests.
+    pub async fn take(target: &Target, window: Option<Duration>) -> Result<Self, Failure> {
+        let client = target.connect().await?;
+        let (cluster, ring) = (client.cluster(None).await?, client.ring().await?);
+        let buckets = client.buckets().await?;
+        let members = ask(target, &cluster, &ring, window).await;
+        Ok(Self {
+            cluster,
+            ring,
+            buckets,
+            members,
+        })
+    }
+
+    pub fn health(&self) -> Health {
+        let statuses = self
+            .members
+            .iter()
+            .filter_map(|own| own.status.as_ref().ok());
+        let statuses: Vec<StatusDescription> = statuses.cloned().collect();
+        Health::of(&Observations {
+            cluster: &self.cluster,
+            ring: &self.ring,
+            buckets: &self.buckets,
+            statuses: &statuses,
+        })
+    }
+}
+
+/// Whether a node has left or was removed, so that nobody expects it to reply.
+pub fn is_gone(member: &ClusterMember) -> bool {
+    match member.state {
+        MemberState::Removed => true,
+        MemberState::Leaving => !member.has_data,
+        MemberState::Joining | MemberState::Active => false,
+    }
+}
+
+/// Asks every member that is not gone.
+pub async fn ask(
+    target: &Target,
+    cluster: &ClusterDescription,
+    ring: &RingDescription,
+    window: Option<Duration>,
+) -> Vec<Surveyed> {
+    let present = cluster.members.iter().filter(|member| !is_gone(member));
+    let present = present.map(|member| described(member, ring)).collect();
+    let request = async |client: Client| sample(&client, window).await;
+    let replies = members::ask(target, present, request).await;
+    replies.into_iter().map(Surveyed::from).collect()
+}
+
+/// Owners are asked where all other commands ask them; the ring lacks nodes that are yet to join.
+fn described(member: &ClusterMember, ring: &RingDescription) -> MemberDescription {
+    let owner = ring.members.iter().find(|own| own.node == member.node);
+    owner.cloned().unwrap_or_else(|| MemberDescription {
+        node: member.node,
+        client: member.client.clone(),
+        bridge: member.bridge.clone(),
+        zone: member.zone.clone(),
+    })
+}
+
+async fn sample(client: &Client, window: Option<Duration>) -> Result<Sample, Error> {
+    let Some(window) = window else {
+        return Ok((client.status().await?, None));
+    };
+    let counters = client.counters().await?;
+    let (before, began) = (
+        counters.coordinators.requests.all().answered(),
+        Instant::now(),
+    );
+    tokio::time::sleep(window).await;
+    // A node reads its shards first, and may then wait for an extension.
+    let elapsed_ms = began.elapsed().as_millis().max(1);
+    let status = client.status().await?;
+    let after: u64 = status.shards.iter().map(|shard| shard.answered).sum();
+    let rate = u128::from(after.saturating_sub(before)) * 1000 / elapsed_ms;
+    Ok((status, u64::try_from(rate).ok()))
+}
+
+impl From<Reply<Sample>> for Surveyed {
+    fn from(Reply { member, outcome }: Reply<Sample>) -> Self {
+        let (status, requests_per_second) = match outcome {
+            Ok((status, rate)) if status.node == member.node => (Ok(status), rate),
+            Ok((status, _)) => (Err(format!("{} replies at its address", status.node)), None),
+            Err(error) => (Err(error.to_string()), None),
+        };
+        Self {
+            member,
+            status,
+            requests_per_second,
+        }
+    }
+}
