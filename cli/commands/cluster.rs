@@ -19,6 +19,7 @@ use crate::arguments::Target;
 use crate::connection;
 use crate::failure::Failure;
 use crate::output::{self, Format};
+use crate::survey;
 use crate::usage_error::UsageError;
 use plan::plan_as_text;
 use progress::progress;
@@ -185,20 +186,20 @@ impl Cluster {
         };
         connection::block_on(async {
             let client = target.connect().await?;
+            let show =
+                async |cluster: ClusterDescription| show(target, &client, cluster, format).await;
             match action {
-                Action::Status => show(&client.cluster(None).await?, format),
+                Action::Status => show(client.cluster(None).await?).await,
                 Action::Join(Nodes { nodes }) => {
-                    show(&change(&client, nodes, MemberState::Active).await?, format)
+                    show(change(&client, nodes, MemberState::Active).await?).await
                 }
                 Action::Leave(Nodes { nodes }) => {
-                    show(&change(&client, nodes, MemberState::Leaving).await?, format)
+                    show(change(&client, nodes, MemberState::Leaving).await?).await
                 }
-                Action::Remove(remove) => show(&remove.run(&client).await?, format),
-                Action::Replace(replace) => {
-                    show(&client.stage_layout(replace.into()).await?, format)
-                }
-                Action::Set(setting) => show(&client.stage_layout(setting.into()).await?, format),
-                Action::Clear => show(&client.stage_layout(StagedChange::Clear).await?, format),
+                Action::Remove(remove) => show(remove.run(&client).await?).await,
+                Action::Replace(replace) => show(client.stage_layout(replace.into()).await?).await,
+                Action::Set(setting) => show(client.stage_layout(setting.into()).await?).await,
+                Action::Clear => show(client.stage_layout(StagedChange::Clear).await?).await,
                 Action::History => {
                     let history = client.layout_history().await?;
                     Ok(output::show(format, &history, |history| {
@@ -295,8 +296,22 @@ async fn change_each(
     Ok(cluster)
 }
 
-fn show(cluster: &ClusterDescription, format: Option<Format>) -> Result<(), Failure> {
-    Ok(output::show(format, cluster, cluster_as_text)?)
+/// Shows the members. Those are up that reply now, as for `status`: gossip notices an end some twenty seconds later.
+async fn show(
+    target: &Target,
+    client: &Client,
+    mut cluster: ClusterDescription,
+    format: Option<Format>,
+) -> Result<(), Failure> {
+    // A change that was staged must not look failed because this request fails.
+    if let Ok(ring) = client.ring().await {
+        let asked = survey::ask(target, &cluster, &ring, None).await;
+        for member in &mut cluster.members {
+            let own = asked.iter().find(|own| own.member.node == member.node);
+            member.is_up = own.is_some_and(|own| own.status.is_ok());
+        }
+    }
+    Ok(output::show(format, &cluster, cluster_as_text)?)
 }
 
 const HEADINGS: [&str; 8] = [
@@ -316,7 +331,7 @@ fn cells(member: &ClusterMember) -> [String; HEADINGS.len()] {
     [
         member.node.to_string(),
         state(member),
-        if member.is_up { "yes" } else { "no" }.to_owned(),
+        up(member).to_owned(),
         or_dash(&member.client),
         or_dash(&member.bridge),
         with_staged(
@@ -326,6 +341,16 @@ fn cells(member: &ClusterMember) -> [String; HEADINGS.len()] {
         with_staged(member.capacity, member.staged_capacity),
         member.view.epoch.to_string(),
     ]
+}
+
+fn up(member: &ClusterMember) -> &'static str {
+    if survey::is_gone(member) {
+        "-"
+    } else if member.is_up {
+        "yes"
+    } else {
+        "no"
+    }
 }
 
 fn with_staged<T: Display>(committed: T, staged: Option<T>) -> String {
@@ -364,6 +389,8 @@ mod tests {
         assert_eq!(state(&leaving), "leaving, has data");
         leaving.has_data = false;
         assert_eq!(state(&leaving), "left: may be stopped");
+        leaving.is_up = false;
+        assert_eq!(up(&leaving), "-", "it is not missed");
     }
 
     #[test]

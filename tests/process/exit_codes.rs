@@ -169,6 +169,14 @@ async fn too_few_owners_is_code_3_with_how_many_are_up() {
     let health: serde_json::Value = serde_json::from_str(&health.stdout).unwrap();
     assert_eq!(health["verdict"], "unavailable");
     assert_eq!(health["causes"][1]["message"], "node-2 is down");
+    let members = run(&["cluster", "-o", "json", "--endpoint", &endpoint])
+        .await
+        .json();
+    assert_eq!(members["members"][0]["is_up"], true);
+    assert_eq!(
+        members["members"][1]["is_up"], false,
+        "without a wait for gossip"
+    );
     run(&[
         "health",
         "--timeout",
