@@ -35,6 +35,13 @@ pub enum Failure {
     /// A write failed, or its outcome is unknown.
     #[error("{0}")]
     Write(cartwheel_client::Error),
+    /// Too few owners took part while some were being rebuilt.
+    #[error("{failure}\n  {rebuilds}")]
+    DuringRebuild {
+        failure: Box<Failure>,
+        rebuilds: String,
+        advice: &'static str,
+    },
     /// A bucket of that name exists with another policy.
     #[error("bucket {name:?} already exists with another policy: {differences}")]
     BucketDiffers { name: String, differences: String },
@@ -118,6 +125,7 @@ impl Failure {
         match self {
             Self::NotFound { .. } => FailureKind::NotFound,
             Self::Shown(kind) => *kind,
+            Self::DuringRebuild { failure, .. } => failure.kind(),
             Self::Configuration(_) | Self::Usage(_) | Self::Journal(_) => FailureKind::Usage,
             // A node that `dev` has started reports bad settings as a node started by `serve` does.
             Self::Process(error) if error.is_usage() => FailureKind::Usage,
@@ -131,6 +139,11 @@ impl Failure {
         match self {
             Self::Request(error) => advice::on(error),
             Self::Write(error) => advice::on_write(error),
+            Self::DuringRebuild { failure, advice, .. } => {
+                // The advice on a write says whether it may have been applied.
+                let own = failure.advice().unwrap_or_default();
+                Some(format!("{advice} {own}").trim_end().to_owned())
+            }
             Self::Serve(error) => error.advice().map(str::to_owned),
             Self::Configuration(error) => error.advice().map(str::to_owned),
             Self::BucketDiffers { .. } => Some(

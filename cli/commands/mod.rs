@@ -17,6 +17,7 @@ mod import;
 mod layout_history;
 mod list;
 mod put;
+mod rebuilds;
 mod repair;
 mod ring;
 mod salvage;
@@ -27,7 +28,7 @@ mod transfers;
 use cartwheel_actors::extension::Extension;
 use clap::Subcommand;
 
-use crate::arguments::{Arguments, OnCluster};
+use crate::arguments::{Arguments, OnCluster, Target};
 use crate::failure::Failure;
 use crate::output::Format;
 use crate::standard_streams;
@@ -80,12 +81,12 @@ pub fn run(arguments: Arguments, extensions: Vec<Extension>) -> Result<(), Failu
     match arguments.command {
         Command::Serve(command) => command.run(format, extensions),
         Command::Dev(command) => command.run(format),
-        Command::Get(on) => on.command.run(&on.target, format),
-        Command::Put(on) => on.command.run(&on.target, format),
-        Command::Delete(on) => on.command.run(&on.target, format),
-        Command::List(on) => on.command.run(&on.target, format),
+        Command::Get(on) => with_rebuilds(on.command.run(&on.target, format), &on.target),
+        Command::Put(on) => with_rebuilds(on.command.run(&on.target, format), &on.target),
+        Command::Delete(on) => with_rebuilds(on.command.run(&on.target, format), &on.target),
+        Command::List(on) => with_rebuilds(on.command.run(&on.target, format), &on.target),
         Command::Import(on) => on.command.run(&on.target, format),
-        Command::Export(on) => on.command.run(&on.target, format),
+        Command::Export(on) => with_rebuilds(on.command.run(&on.target, format), &on.target),
         Command::Explain(on) => on.command.run(&on.target, format),
         Command::Bucket(on) => on.command.run(&on.target, format),
         Command::Health(on) => on.command.run(&on.target, format),
@@ -100,4 +101,8 @@ pub fn run(arguments: Arguments, extensions: Vec<Extension>) -> Result<(), Failu
         Command::CheckConfig(command) => command.run(format, &extensions),
         Command::Completions(command) => command.run(),
     }
+}
+
+fn with_rebuilds(outcome: Result<(), Failure>, target: &Target) -> Result<(), Failure> {
+    outcome.map_err(|failure| rebuilds::named(target, failure))
 }

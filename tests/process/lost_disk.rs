@@ -72,6 +72,17 @@ async fn no_read_misses_a_write(mut cluster: Cluster, lose: impl FnOnce(&Path)) 
     let status = ["status", "--endpoint", &cluster.endpoint(3)];
     let shown = run(&status).await.ok();
     assert!(shown.contains("node-3: rebuilt "), "{shown}");
+    let get = [
+        "get",
+        "default",
+        "any",
+        "--timeout",
+        "1000",
+        "--endpoint",
+        status[2],
+    ];
+    let refused = run(&get).await.stderr;
+    assert!(refused.contains("node-3 is being rebuilt"), "{refused}");
     cluster.start_node(1);
     cluster.all_serve().await;
     marked(&cluster).await;

@@ -1,0 +1,46 @@
+//! The rebuild behind a refused read. A coordinator counts only that an owner has failed, so the members are asked.
+
+use cartwheel::health::Cause;
+use cartwheel::message::client::RequestError;
+use cartwheel_client::{Attempt, AttemptError};
+
+use crate::arguments::Target;
+use crate::connection;
+use crate::failure::Failure;
+use crate::survey::Survey;
+
+/// Adds the nodes that are being rebuilt to a failure that they can explain.
+pub fn named(target: &Target, failure: Failure) -> Failure {
+    if !lacks_owners(&failure) {
+        return failure;
+    }
+    let Ok(survey) = connection::block_on(Survey::take(target, None)) else {
+        return failure;
+    };
+    let mut rebuilds = survey.health().causes;
+    rebuilds.retain(|cause| matches!(cause, Cause::Rebuilding { .. }));
+    let Some(advice) = rebuilds.first().map(Cause::advice) else {
+        return failure;
+    };
+    let messages: Vec<String> = rebuilds.iter().map(Cause::message).collect();
+    Failure::DuringRebuild {
+        failure: Box::new(failure),
+        rebuilds: messages.join("; "),
+        advice,
+    }
+}
+
+/// Whether owners that were asked did not take part.
+fn lacks_owners(failure: &Failure) -> bool {
+    let lacked = |attempt: &Attempt| {
+        matches!(
+            attempt.cause,
+            AttemptError::Refused(RequestError::QuorumUnreachable { .. })
+        )
+    };
+    match failure {
+        Failure::Request(error) | Failure::Write(error) => error.attempts().iter().any(lacked),
+        Failure::Incomplete { .. } => true,
+        _ => false,
+    }
+}
