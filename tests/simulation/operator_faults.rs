@@ -3,11 +3,12 @@
 use cartwheel_simulation::Simulation;
 
 use crate::cases;
+use crate::seeds::seeds;
 
-/// Runs the first seed, or as many as `make sim-cases` asks for.
 fn holds(case: fn(u64) -> Simulation) {
-    let seeds = std::env::var("CARTWHEEL_SEEDS").map_or(1, |seeds| seeds.parse().unwrap_or(1));
-    (1..=seeds).for_each(|seed| case(seed).run().assert_clean());
+    for seed in seeds() {
+        case(seed).run().assert_clean();
+    }
 }
 
 #[test]
