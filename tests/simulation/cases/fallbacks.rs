@@ -88,7 +88,8 @@ pub fn of_a_slow_owner(seed: u64) -> Simulation {
                 .await;
             Ok(())
         })
-        .at(secs(2), Fault::SlowLinks(links(&[1], &[2]), millis(1_200)))
+        .at(secs(2), Fault::Hold(links(&[1], &[2])))
+        .at(millis(4_300), Fault::Release(links(&[1], &[2])))
         .at(secs(2), Fault::Stick(vec![2, 3]))
         .at(secs(7), Fault::Unstick(vec![2, 3]))
 }
