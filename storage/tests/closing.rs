@@ -2,14 +2,15 @@
 
 use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::thread;
+use std::time::{Duration, Instant};
 
 use cartwheel::node::ShardId;
 use cartwheel::store::{
     Batch, Committer, Completion, CompletionSink, Durability, Family, ReplicaStore, StoreOperation,
     Submission, Ticket,
 };
-use cartwheel_storage::RocksStore;
+use cartwheel_storage::{RocksStore, is_open};
 use tempfile::TempDir;
 
 use crate::contract::{key, range};
@@ -123,4 +124,10 @@ fn a_store_dropped_by_its_own_sink_does_not_deadlock() {
     drop(held);
     let ended = wait.recv_timeout(LONG);
     assert_ne!(ended, Err(RecvTimeoutError::Timeout));
+    // The store's thread closes the database, which must not race the exit of the process.
+    let began = Instant::now();
+    while is_open(directory.path()) {
+        assert!(began.elapsed() < LONG, "the store stays open");
+        thread::yield_now();
+    }
 }
