@@ -12,8 +12,8 @@ endif
 TARGET := $(or $(CARGO_TARGET_DIR),target)
 
 # The demo and the tests select the same packages: cargo then gives the dependencies the same features, and compiles
-# them once. The benches have no tests.
-TESTED := --workspace --exclude cartwheel-benches
+# them once. The benches have no tests, and the one default feature is jemalloc.
+TESTED := --workspace --exclude cartwheel-benches --no-default-features
 
 # Optimised programs contain RocksDB, so they run on machines without it, and at the same speed on all.
 STATIC := library=$$(scripts/rocksdb compile) && env $${library:+ROCKSDB_LIB_DIR="$$library" ROCKSDB_STATIC=1}

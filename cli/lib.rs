@@ -43,10 +43,10 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 
 use cartwheel_actors::extension::Extension;
-use tikv_jemallocator::Jemalloc;
 
+#[cfg(feature = "jemalloc")]
 #[global_allocator]
-static ALLOCATOR: Jemalloc = Jemalloc;
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 /// Runs the command line of this process and returns the exit code. Nodes start these extensions in
 /// this order.
