@@ -19,11 +19,11 @@
 //! | folder | holds |
 //! |---|---|
 //! | `node/` | builds the actors in order, then opens the listeners |
-//! | `door/` | incoming connections: accept loop, handshake, sessions of clients and peers |
+//! | `server/` | incoming connections: accept loop, handshake, sessions of clients and peers |
 //! | `bridge/` | outgoing connections to peers, calls, and the handlers of calls |
 //! | `shard/` | coordinator and replica, and the dispatch to them |
 //! | `cluster/` | state shared by all nodes: ring, buckets, members, time |
-//! | `repair/` | hinted handoff, anti-entropy |
+//! | `background/` | hinted handoff, anti-entropy |
 //! | `admin/` | requests for the node itself |
 //! | `extension/` | actors of other crates |
 //! | `wire/` | frames: reading, queueing, writing, reply handles |
@@ -38,14 +38,14 @@
 #![warn(missing_docs)]
 
 mod admin;
+mod background;
 pub mod bridge;
 mod cluster;
-mod door;
 pub mod extension;
 pub mod failpoints;
 pub mod node;
-mod repair;
 pub mod runtime;
+mod server;
 mod shard;
 pub mod supervision;
 mod wire;

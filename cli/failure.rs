@@ -11,10 +11,10 @@ use serde_json::json;
 use crate::advice;
 use crate::configuration::ConfigurationError;
 use crate::failure_kind::FailureKind;
+use crate::import_export::JournalError;
 use crate::local_cluster::{ClusterFileError, PortError, ProcessError};
 use crate::node::ServeError;
 use crate::output::{self, Format};
-use crate::transfer::JournalError;
 use crate::usage_error::UsageError;
 
 /// Reason why a command failed.

@@ -24,6 +24,7 @@ mod endpoint;
 mod failure;
 mod failure_kind;
 mod files;
+mod import_export;
 mod local_cluster;
 mod members;
 mod metrics;
@@ -35,7 +36,6 @@ mod request_options;
 mod standard_streams;
 mod survey;
 mod tokens;
-mod transfer;
 mod usage_error;
 mod whole_number;
 

@@ -7,6 +7,8 @@
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
+use crate::node::ShardId;
+
 /// Number that a bucket gets when it is created; records carry it instead of the name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
@@ -57,6 +59,11 @@ impl KeyHash {
         let top = self.0 >> (64 - u32::from(partition_bits));
         PartitionId(u16::try_from(top).unwrap_or(u16::MAX))
     }
+}
+
+/// The shard that holds a partition, on a node with `shards` shards.
+pub fn shard_of(partition: PartitionId, shards: u16) -> ShardId {
+    ShardId(partition.0 % shards.max(1))
 }
 
 #[cfg(test)]

@@ -6,8 +6,10 @@
 #![warn(missing_docs)]
 
 pub mod admission;
+pub mod background;
 pub mod bucket;
 pub mod clock_offset;
+pub mod cluster;
 pub mod config;
 pub mod coordination;
 pub mod counters;
@@ -16,8 +18,9 @@ pub mod extension;
 pub mod failpoints;
 pub mod failure;
 pub mod fixed_settings;
-pub mod handoff;
+pub mod gc;
 pub mod health;
+pub mod hints;
 pub mod key;
 pub mod layout;
 pub mod limits;
@@ -27,9 +30,11 @@ pub mod merkle;
 pub mod message;
 pub mod node;
 pub mod quorum;
+pub mod repair;
 pub mod replica;
 pub mod ring;
 pub mod store;
 pub mod time;
+pub mod transfer;
 pub mod util;
 pub mod version;

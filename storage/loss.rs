@@ -6,9 +6,11 @@
 
 use std::sync::Arc;
 
+use cartwheel::gc::ClockKey;
 use cartwheel::key::PartitionId;
-use cartwheel::merkle::{ClockKey, Recount, StoreMark};
+use cartwheel::merkle::Recount;
 use cartwheel::store::{Family, StoreError};
+use cartwheel::transfer::StoreMark;
 
 use crate::engine::Engine;
 use crate::journal::Journal;

@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cartwheel::bucket::Bucket;
+use cartwheel::cluster::NewBucket;
 use cartwheel::message::client::{BucketCreate, BucketDescription, BucketList, RequestError};
 use cartwheel::message::layout::LayoutPush;
-use cartwheel::ring::{NewBucket, Ring};
+use cartwheel::ring::Ring;
 use futures::future::join_all;
 
 use super::LayoutAdmin;

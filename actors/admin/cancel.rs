@@ -1,4 +1,4 @@
-//! The cancellation of an open change of the layout. `src/ring/cancel.rs` decides.
+//! The cancellation of an open change of the layout. `src/cluster/cancel.rs` decides.
 
 use cartwheel::message::client::{ClusterDescription, RequestError};
 use cartwheel::message::layout::CancelVote;

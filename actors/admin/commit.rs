@@ -1,11 +1,11 @@
-//! The commit of a layout, which the members of the current one agree on (`src/layout/agreement/`).
+//! The commit of a layout, which the members of the current one agree on (`src/layout/paxos/`).
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use cartwheel::layout::Epoch;
 use cartwheel::membership::check_given_up;
-use cartwheel::message::client::{PlannedLayout, RequestError};
+use cartwheel::message::client::{LayoutCommit, PlannedLayout, RequestError};
 use cartwheel::message::layout::{LayoutPropose, LayoutPull};
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
@@ -15,7 +15,6 @@ use super::layout::refused;
 use super::{LayoutAdmin, flatten};
 use crate::bridge::CallError;
 use crate::cluster::{Follow, FollowChosen, Proposer, VOTE_TIMEOUT};
-use cartwheel::message::client::LayoutCommit;
 
 /// The refusal of a commit whose members have agreed on another epoch, which may have some that are lost.
 fn overtaken(epoch: &Epoch, lost: &[NodeId]) -> RequestError {

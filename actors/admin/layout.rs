@@ -4,17 +4,21 @@ use std::future::ready;
 use std::sync::{Arc, Weak};
 
 use actix::Addr;
+use cartwheel::cluster::Reports;
 use cartwheel::layout::Epoch;
 use cartwheel::membership::{
     Gossip, Member, MemberState, PHI_DOWN, Presence, check_command, check_replaced,
 };
 use cartwheel::message::client::{
-    Cluster, ClusterDescription, ClusterMember, LayoutCommit, LayoutHistory, LayoutPlan,
-    LayoutStage, MemberChange, PlannedLayout, RequestError, StagedChange,
+    Cluster, ClusterDescription, ClusterMember, LayoutCancel, LayoutCommit, LayoutHistory,
+    LayoutPlan, LayoutStage, MemberChange, PlannedLayout, RequestError, StagedChange,
 };
-use cartwheel::message::layout::{LayoutPropose, LayoutPull, LayoutPush, LayoutRemove};
+use cartwheel::message::layout::{
+    LayoutPropose, LayoutPull, LayoutPush, LayoutRemove, ReadinessQuery,
+};
 use cartwheel::node::NodeId;
-use cartwheel::ring::{Reports, Ring};
+use cartwheel::ring::Ring;
+use cartwheel::store::ReplicaStore;
 use cartwheel::time::Moment;
 use tokio::sync::Mutex;
 
@@ -24,9 +28,6 @@ use crate::bridge::{Peers, Router};
 use crate::cluster::{ClusterClock, Follow, Members, RingActor, VOTE_TIMEOUT};
 use crate::runtime::{Clock, EntropySource, RangeReader, Snapshot};
 use crate::shard::ShardDispatcher;
-use cartwheel::message::client::LayoutCancel;
-use cartwheel::message::layout::ReadinessQuery;
-use cartwheel::store::ReplicaStore;
 
 /// Handles requests for members and layout.
 #[derive(Clone)]

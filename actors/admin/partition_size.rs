@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use actix::Addr;
-use cartwheel::merkle::Scrub;
+use cartwheel::repair::Scrub;
 
 use crate::runtime::{RangeReader, ReadRange};
 use crate::shard::ShardDispatcher;

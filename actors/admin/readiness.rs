@@ -1,12 +1,12 @@
-//! Asks the nodes of a plan whether they can take their partitions. `src/ring/readiness.rs` decides.
+//! Asks the nodes of a plan whether they can take their partitions. `src/cluster/readiness.rs` decides.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use cartwheel::cluster::check_readiness;
 use cartwheel::message::client::{PlannedLayout, RequestError};
 use cartwheel::message::layout::{Readiness, ReadinessQuery};
 use cartwheel::node::NodeId;
-use cartwheel::ring::check_readiness;
 use futures::future::join_all;
 
 use super::layout::LayoutAdmin;

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use cartwheel::cluster::Reports;
 use cartwheel::coordination::check_forwarded_write;
 use cartwheel::membership::MemberState;
 use cartwheel::message::client::{ClusterDescription, MemberChange, RequestError, StagedChange};
@@ -9,7 +10,6 @@ use cartwheel::message::hello::StoreState;
 use cartwheel::message::layout::{LayoutRemove, Removal};
 use cartwheel::message::tree::TreeRoots;
 use cartwheel::node::NodeId;
-use cartwheel::ring::Reports;
 use futures::future::join_all;
 
 use super::layout::{LayoutAdmin, refused};

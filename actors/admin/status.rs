@@ -4,7 +4,7 @@ use std::future::ready;
 use std::sync::{Arc, Weak};
 
 use cartwheel::counters::{OutcomeCounters, ScrubCounters};
-use cartwheel::handoff::HintLedger;
+use cartwheel::hints::HintLedger;
 use cartwheel::message::client::{
     ClockStatus, Counters, ExtensionStatus, Hints, HintsDescription, PeerStatus, ShardStatus,
     Status, StatusDescription,

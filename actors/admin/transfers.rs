@@ -3,10 +3,10 @@
 use std::future::ready;
 use std::sync::Arc;
 
-use cartwheel::merkle::Takeover;
 use cartwheel::message::client::{Transfers, TransfersDescription};
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
+use cartwheel::transfer::Takeover;
 
 use crate::bridge::Router;
 use crate::cluster::Members;

@@ -1,12 +1,12 @@
-//! The vote of an old member on the open change of the layout. `src/ring/cancel.rs` decides.
+//! The vote of an old member on the open change of the layout. `src/cluster/cancel.rs` decides.
 
 use actix::{Addr, Context, Handler, Message};
 use bytes::Bytes;
+use cartwheel::cluster::ChangeVote;
 use cartwheel::layout::LayoutState;
 use cartwheel::message::client::RequestError;
 use cartwheel::message::layout::CancelVote;
 use cartwheel::node::NodeId;
-use cartwheel::ring::ChangeVote;
 
 use super::ring::{RingActor, Saved};
 use crate::bridge::Router;

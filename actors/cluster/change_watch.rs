@@ -5,19 +5,20 @@
 //!                                      └► a newer epoch ─► LayoutPull from the node that has it
 //! ```
 //!
-//! `src/ring/change.rs` decides. A restart loses a step, which the next round repeats.
+//! `src/cluster/phases.rs` decides. A restart loses a step, which the next round repeats.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, Addr, Context, Supervised};
+use cartwheel::cluster::{ChangeVote, Progress, Reports};
 use cartwheel::layout::{LayoutState, Phase, Turn, View};
 use cartwheel::membership::Gossip;
-use cartwheel::merkle::Takeover;
 use cartwheel::message::client::RequestError;
 use cartwheel::message::layout::LayoutPull;
 use cartwheel::node::NodeId;
-use cartwheel::ring::{ChangeVote, Progress, Reports, Ring};
+use cartwheel::ring::Ring;
+use cartwheel::transfer::Takeover;
 
 use super::change_votes::CastVote;
 use super::gossip::Report;

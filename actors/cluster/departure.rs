@@ -1,4 +1,4 @@
-//! The end of a node that has left its cluster. `src/ring/departures.rs` decides.
+//! The end of a node that has left its cluster. `src/cluster/decommission.rs` decides.
 
 use std::time::Duration;
 

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use cartwheel::cluster::Progress;
 use cartwheel::config::Config;
 use cartwheel::membership::{Gossip, GossipOptions, Profile};
 use cartwheel::node::IncarnationId;
-use cartwheel::ring::Progress;
 use cartwheel::time::Moment;
 
 /// The gossip of a starting node under a configuration. The other founding members are its seeds.

@@ -9,25 +9,24 @@
 //! Once a round it exchanges lists with a few peers, which `src/membership/` chooses. A restart keeps the
 //! newest list; exchanges in flight are lost, and later rounds repeat them.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use actix::fut::{ActorFutureExt, wrap_future};
 use actix::{Actor, Addr, AsyncContext, Context, Handler, Message, ResponseActFuture, Supervised};
+use cartwheel::cluster::Progress;
 use cartwheel::entropy::Entropy;
 use cartwheel::membership::{Contact, Gossip, Member, MemberState, MemberVersions, UnknownMember};
 use cartwheel::message::client::RequestError;
 use cartwheel::message::membership::{MembersPull, MembersPulled, MembersPush};
 use cartwheel::node::NodeId;
-use cartwheel::ring::Progress;
+use cartwheel::store::ReplicaStore;
 use futures::future::join_all;
 use tokio::time::timeout;
 
 use super::ring::{RingActor, SaveMembers};
 use crate::bridge::{CallError, LinkKeeper, Peers, Router, Seed};
 use crate::runtime::{Clock, Snapshot, post};
-use cartwheel::store::ReplicaStore;
-use std::sync::Weak;
 
 /// The longest wait for a peer in an exchange with all.
 const EXCHANGE_TIME: Duration = Duration::from_secs(1);

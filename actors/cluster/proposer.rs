@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cartwheel::entropy::Entropy;
-use cartwheel::layout::agreement::{Ballot, Proposal, Request, Step, Voters, VotersMissing};
+use cartwheel::layout::paxos::{Ballot, Proposal, Request, Step, Voters, VotersMissing};
 use cartwheel::layout::{Epoch, Turn};
 use cartwheel::message::client::RequestError;
 use cartwheel::message::layout::{LayoutAccept, LayoutPrepare};

@@ -8,15 +8,16 @@ use std::sync::Arc;
 use actix::fut::{ActorFutureExt, wrap_future};
 use actix::{Actor, AsyncContext, Context, Handler, Message, ResponseActFuture, Supervised};
 use bytes::Bytes;
+use cartwheel::cluster::ChangeVote;
 use cartwheel::layout::{Layout, LayoutState};
 use cartwheel::membership::MemberList;
-use cartwheel::merkle::{Completeness, StoreMark};
 use cartwheel::message::client::RequestError;
 use cartwheel::node::{NodeId, ShardId};
-use cartwheel::ring::{ChangeVote, Ring};
+use cartwheel::ring::Ring;
 use cartwheel::store::{
     Batch, Completion, Durability, Family, ReplicaStore, StoreError, Submission, Ticket,
 };
+use cartwheel::transfer::{Completeness, StoreMark};
 use tokio::sync::oneshot;
 
 use super::votes::EpochVote;

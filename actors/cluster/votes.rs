@@ -1,12 +1,12 @@
 //! The votes of a node on the next epoch of the layout (REPLICATION.md, section 9).
 //!
-//! Each is saved before its reply is sent. `src/layout/agreement/` decides.
+//! Each is saved before its reply is sent. `src/layout/paxos/` decides.
 
 use actix::fut::wrap_future;
 use actix::{Context, Handler, Message, ResponseActFuture};
 use bytes::Bytes;
 use cartwheel::failpoints::{self, PlantedBug};
-use cartwheel::layout::agreement::{Ballot, Promise, Refused, Unsaved, Vote};
+use cartwheel::layout::paxos::{Ballot, Promise, Refused, Unsaved, Vote};
 use cartwheel::layout::{Epoch, LayoutState, Phase, Turn, View};
 use cartwheel::message::client::RequestError;
 use cartwheel::message::layout::{LayoutAccept, LayoutPrepare};

@@ -10,11 +10,11 @@ use tokio::sync::oneshot;
 
 use super::parts::{Mailboxes, NodeParts, ShardMailboxes, hint_bounds};
 use super::{StartError, millis};
+use crate::background::{AntiEntropyActor, HintStoreActor, HintStoreParts, ScrubActor};
 use crate::bridge::LinkKeeper;
 use crate::cluster::{
     BucketSync, ChangeWatch, ChangeWatchParts, ClockWatch, GossipActor, GossipParts, RingActor,
 };
-use crate::repair::{AntiEntropyActor, HintStoreActor, HintStoreParts, ScrubActor};
 use crate::runtime::{Board, Mailbox, RangeReader};
 use crate::shard::{
     CoordinatorActor, CoordinatorParts, ReplicaActor, ReplicaParts, ShardFigures, StartNumbers,

@@ -15,21 +15,19 @@ mod start_error;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cartwheel::admission::ConnectionLimits;
-use cartwheel::admission::Door;
+use cartwheel::admission::{ConnectionLimits, Door};
 use cartwheel::config::{Config, is_loopback_by_name};
 use cartwheel::limits::BRIDGE_CONNECTIONS_MAX;
 use cartwheel::membership::{Bootstrap, StartAs};
 use cartwheel::node::StoreId;
+use parts::{Mailboxes, NodeParts};
 
 use crate::HostFacts;
 use crate::cluster::{Departure, Members, reason_of_loss};
-use crate::door::{Acceptor, Services};
 use crate::extension::{Extension, Registered};
 use crate::runtime::{Listener, Runtime};
+use crate::server::{Acceptor, Services};
 use crate::supervision::Supervision;
-
-use parts::{Mailboxes, NodeParts};
 
 pub use start_error::StartError;
 

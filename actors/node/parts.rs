@@ -7,10 +7,10 @@ use std::sync::Arc;
 
 use cartwheel::clock_offset::ClockOffsets;
 use cartwheel::config::Config;
-use cartwheel::handoff::{HintBounds, HintCounts, HintLedger, HintRoom};
+use cartwheel::gc::SliceClocks;
+use cartwheel::hints::{HintBounds, HintCounts, HintLedger, HintRoom};
 use cartwheel::limits::UNFINISHED_SHARE_BYTES;
 use cartwheel::membership::{Member, MemberList};
-use cartwheel::merkle::SliceClocks;
 use cartwheel::node::{IncarnationId, ShardId};
 use cartwheel::ring::Ring;
 use cartwheel::store::StoreError;
@@ -18,15 +18,15 @@ use cartwheel::util::RestartRule;
 
 use super::routes::Routes;
 use super::{NodeOptions, StartError, millis};
+use crate::background::{AntiEntropyActor, AntiEntropyParts, HintStoreActor};
 use crate::bridge::{Links, PeerConnections, PeerIdentity, Peers};
 use crate::cluster::{
     BucketSource, BucketSync, ClusterClock, GossipActor, KnownBuckets, Members, RingActor,
     first_gossip, first_ring,
 };
-use crate::door::Services;
 use crate::extension::{Data, Environment, ExtensionStore, NodeHandle, Observers, Registered};
-use crate::repair::{AntiEntropyActor, AntiEntropyParts, HintStoreActor};
 use crate::runtime::{Board, Mailbox, RangeReader, Snapshot, StoreRebuild, read_metadata};
+use crate::server::Services;
 use crate::shard::{CoordinatorActor, PeerStates, ReplicaActor, ShardDispatcher, UnknownBuckets};
 use crate::supervision::Supervision;
 use crate::wire::ByteBudget;

@@ -3,19 +3,20 @@
 use std::sync::Arc;
 
 use cartwheel::counters::{OutcomeCounters, ScrubCounters};
-use cartwheel::handoff::HintLedger;
-use cartwheel::merkle::{SliceClocks, Takeover};
+use cartwheel::gc::SliceClocks;
+use cartwheel::hints::HintLedger;
 use cartwheel::message::{Path, TABLE};
+use cartwheel::transfer::Takeover;
 
 use super::parts::Mailboxes;
 use super::{NodeOptions, millis};
 use crate::admin::{
     BucketAdmin, LayoutAdmin, ListAdmin, StatusAdmin, TransferAdmin, founding_routes, ring_routes,
 };
+use crate::background::{AntiEntropyActor, AntiEntropyParts, HintStoreActor};
 use crate::bridge::{Links, MissingHandler, PeerIdentity, Peers, Router};
 use crate::cluster::{BucketSource, ClockWatch, ClusterClock, GossipActor, Members, RingActor};
 use crate::extension::Registered;
-use crate::repair::{AntiEntropyActor, AntiEntropyParts, HintStoreActor};
 use crate::runtime::{Board, Snapshot, StoreRebuild};
 use crate::shard::{PeerStates, ShardDispatcher};
 use crate::supervision::Supervision;

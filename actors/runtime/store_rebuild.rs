@@ -6,13 +6,14 @@ use std::time::Duration;
 
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::membership::MemberList;
-use cartwheel::merkle::{Completeness, Exchanged, SliceState, StoreAge, StoreMark, Transfer};
 use cartwheel::message::client::TransferDescription;
 use cartwheel::message::hello::StoreState;
 use cartwheel::node::{IncarnationId, NodeId, StoreId};
+use cartwheel::repair::Exchanged;
 use cartwheel::ring::Ring;
 use cartwheel::store::{Family, ReplicaStore, SliceId, StoreError};
 use cartwheel::time::Moment;
+use cartwheel::transfer::{Completeness, SliceState, StoreAge, StoreMark, Transfer};
 
 use super::{Board, Runtime, Snapshot, read_metadata};
 

@@ -12,12 +12,15 @@ use actix::{
 use cartwheel::entropy::Entropy;
 use cartwheel::extension::Accepted;
 use cartwheel::failpoints::{self, PlantedBug};
-use cartwheel::handoff::HintRoom;
-use cartwheel::merkle::{ClockKey, Clocks, LeafLoad, SliceClocks};
+use cartwheel::gc::{ClockKey, Clocks, SliceClocks};
+use cartwheel::hints::HintRoom;
+use cartwheel::merkle::LeafLoad;
 use cartwheel::node::{NodeId, ShardId};
 use cartwheel::replica::{Action, Command, Effect, Replica, ReplicaError};
 use cartwheel::ring::Ring;
-use cartwheel::store::{Batch, Completion, Durability, Family, Submission};
+use cartwheel::store::{
+    Batch, Completion, DiskPressure, DiskUsage, Durability, Family, Submission,
+};
 use cartwheel::version::ContextSecret;
 use tokio::sync::mpsc;
 
@@ -29,7 +32,6 @@ use crate::extension::Observers;
 use crate::failpoints::{Step, step};
 use crate::runtime::{Board, Completions, Runtime, Sink, Snapshot, StoreRebuild, post};
 use crate::wire::Outbox;
-use cartwheel::store::{DiskPressure, DiskUsage};
 
 /// The advice for a store whose clocks are damaged: every start would end there.
 const WITHOUT_CLOCKS: &str = "If the other nodes are intact, start with an empty directory";

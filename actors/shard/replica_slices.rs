@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use actix::{Context, Handler, Message};
-use cartwheel::merkle::{SliceClock, Sum, TreeNode};
+use cartwheel::gc::SliceClock;
+use cartwheel::key::shard_of;
+use cartwheel::merkle::{Sum, TreeNode};
 use cartwheel::message::client::RequestError;
 use cartwheel::node::ShardId;
-use cartwheel::ring::shard_of;
 use cartwheel::store::{DirtySlice, SliceId};
 use cartwheel::version::Origin;
 

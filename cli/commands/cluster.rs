@@ -1,5 +1,6 @@
 //! `cartwheel cluster`.
 
+mod history;
 mod init;
 mod plan;
 mod progress;
@@ -12,17 +13,17 @@ use cartwheel::message::client::{ClusterDescription, ClusterMember, MemberChange
 use cartwheel::node::NodeId;
 use cartwheel_client::{Client, Error};
 use clap::{Args, Subcommand};
-
-use super::layout_history::history_as_text;
-use super::transfers::show_transfers;
-use crate::arguments::Target;
-use crate::connection;
-use crate::failure::Failure;
-use crate::output::{self, Format};
-use crate::survey;
-use crate::usage_error::UsageError;
 use plan::plan_as_text;
 use progress::progress;
+
+use self::history::history_as_text;
+use super::transfers::show_transfers;
+use crate::arguments::Target;
+use crate::failure::Failure;
+use crate::output::{self, Format};
+use crate::usage_error::UsageError;
+use crate::{connection, survey};
+
 pub use progress::settled;
 
 /// Show the members, or change them

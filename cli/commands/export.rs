@@ -9,16 +9,15 @@ use clap::Args;
 use futures::stream::{self, Stream, StreamExt, TryStreamExt};
 
 use crate::arguments::Target;
-use crate::connection;
 use crate::failure::Failure;
-use crate::output::{self, Format};
-use crate::policy::policy;
-use crate::transfer::json_lines::HELP;
-use crate::transfer::{
+use crate::import_export::json_lines::HELP;
+use crate::import_export::{
     self, CONCURRENCY, CONCURRENCY_MAX, FAILURES_MAX, Item, Named, Outcome, Place, Placed,
     Progress, STANDARD_STREAM, Shape, Sink, Summary,
 };
-use crate::whole_number;
+use crate::output::{self, Format};
+use crate::policy::policy;
+use crate::{connection, whole_number};
 
 /// Export a bucket as a directory tree or as JSON lines
 ///

@@ -1,9 +1,8 @@
 //! `cartwheel import BUCKET PATH`.
 
-use std::fs;
-use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
+use std::{fs, io};
 
 use cartwheel_client::Client;
 use clap::{Args, ValueHint};
@@ -12,19 +11,17 @@ use tokio::sync::mpsc::Receiver;
 use tokio::task::spawn_blocking;
 
 use crate::arguments::Target;
-use crate::connection;
 use crate::failure::Failure;
-use crate::output::{self, Format};
-use crate::policy::policy;
-use crate::standard_streams;
-use crate::transfer::json_lines::HELP;
-use crate::transfer::{
+use crate::import_export::json_lines::HELP;
+use crate::import_export::{
     self, CONCURRENCY, CONCURRENCY_MAX, FAILURES_MAX, ImportId, Item, Journal, JournalError,
     Outcome, Position, Progress, Reading, STANDARD_STREAM, Shape, Source, StartError, Summary,
     Turn, Turns, Writer,
 };
+use crate::output::{self, Format};
+use crate::policy::policy;
 use crate::usage_error::UsageError;
-use crate::whole_number;
+use crate::{connection, standard_streams, whole_number};
 
 /// Import a directory tree or JSON lines
 ///

@@ -14,7 +14,6 @@ mod get;
 mod health;
 mod hints;
 mod import;
-mod layout_history;
 mod list;
 mod put;
 mod rebuilds;

@@ -1,8 +1,10 @@
 //! A store whose records were flushed before its leaves and clocks, and whose logs are gone.
 
+use cartwheel::gc::ClockKey;
 use cartwheel::key::PartitionId;
-use cartwheel::merkle::{ClockKey, Recount, StoreMark};
+use cartwheel::merkle::Recount;
 use cartwheel::store::{Family, StoreError};
+use cartwheel::transfer::StoreMark;
 use cartwheel_memory_store::Image;
 
 /// The store with the records of an earlier image, as `serve --accept-lost-writes` opens it.

@@ -11,19 +11,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cartwheel::gc::Clocks;
 use cartwheel::layout::LayoutState;
-use cartwheel::merkle::{Clocks, StoreMark};
 use cartwheel::message::DecodeError;
-use cartwheel::store::{Family, HintKey, StoreOperation, StoredKey};
+use cartwheel::store::{Family, HintKey, StoreError, StoreOperation, StoredKey};
+use cartwheel::transfer::StoreMark;
 use cartwheel::version::{Dot, Record, Value, Version};
+use copies::Copies;
+use slow_store::SlowStore;
+use trees::wrong_leaf;
 
 use crate::dice::Dice;
 use crate::history::name_of;
-use cartwheel::store::StoreError;
-use copies::Copies;
-use slow_store::SlowStore;
+
 pub use slow_store::Submitted;
-use trees::wrong_leaf;
 
 /// How long the committer waits between two writes.
 const WRITE_EVERY: Duration = Duration::from_millis(1);

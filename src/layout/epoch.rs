@@ -6,8 +6,8 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::agreement::Value;
 use super::claim::Candidate;
+use super::paxos::Value;
 use super::{EpochRecord, Lineage, PreferenceList};
 use crate::bucket::Bucket;
 use crate::limits::EPOCHS_PER_LINEAGE;

@@ -3,11 +3,11 @@
 //! Epoch 1 comes from the configuration. Each later one is agreed on by the members of the one before, and records
 //! move to their new owners phase by phase (`view.rs`).
 
-pub mod agreement;
 pub mod claim;
 mod epoch;
 mod history;
 mod lineage;
+pub mod paxos;
 mod placement;
 mod view;
 mod zoning;
@@ -17,6 +17,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use zoning::Zoning;
 
 use crate::failpoints::{self, PlantedBug};
 use crate::key::PartitionId;
@@ -29,7 +30,6 @@ pub use history::{EpochRecord, MemberEvent};
 pub use lineage::Lineage;
 pub use placement::Placement;
 pub use view::{Phase, UnknownPhase, View};
-use zoning::Zoning;
 
 /// The nodes of a partition in order of preference: the first n own its keys.
 pub type PreferenceList = Arc<[NodeId]>;

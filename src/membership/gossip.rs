@@ -11,10 +11,10 @@ use super::list::{MemberList, MemberVersions};
 use super::member::{Life, Member, MemberState, Profile, ProfileVersion, PublishedProfile};
 use super::presence::{PHI_DOWN, Presence};
 use super::wakefulness::Wakefulness;
+use crate::cluster::Progress;
 use crate::entropy::Entropy;
 use crate::limits::GOSSIP_LEN_MAX;
 use crate::node::{IncarnationId, NodeId};
-use crate::ring::Progress;
 use crate::store::{DiskPressure, DiskUsage};
 use crate::time::Moment;
 

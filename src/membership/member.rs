@@ -3,14 +3,13 @@
 //! Each register keeps its greatest value, so that merges commute, associate, and change nothing when
 //! they are repeated.
 
-use std::fmt;
-
 use std::cmp::Ordering;
+use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::cluster::Progress;
 use crate::node::{IncarnationId, NodeId};
-use crate::ring::Progress;
 use crate::store::DiskUsage;
 
 /// An entry of the member list.

@@ -3,10 +3,9 @@
 use bytes::Bytes;
 
 use super::{Forest, LeafKey, Sum};
-use crate::key::PartitionId;
+use crate::key::{PartitionId, shard_of};
 use crate::limits::LEAF_LOAD_BYTES_MAX;
 use crate::node::ShardId;
-use crate::ring::shard_of;
 use crate::store::{Family, Range, RangeRead, StoreError, successor};
 
 /// A load in progress. It reads the leaves of all shards and keeps its own: one range costs the store less

@@ -14,10 +14,10 @@ const BITS_PER_LEVEL: u8 = 2;
 const LEAF_LEVEL: u8 = 5;
 
 /// The children of an inner node.
-pub(super) const CHILDREN: u16 = 1 << BITS_PER_LEVEL;
+pub(crate) const CHILDREN: u16 = 1 << BITS_PER_LEVEL;
 
 /// The leaves of a tree: with 256 slices and a million keys each has four records.
-pub(super) const LEAVES: u16 = 1 << (BITS_PER_LEVEL * LEAF_LEVEL);
+pub(crate) const LEAVES: u16 = 1 << (BITS_PER_LEVEL * LEAF_LEVEL);
 
 /// A node of the tree of a slice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -62,7 +62,7 @@ impl TreeNode {
     }
 
     /// The node above it; nothing above a root.
-    pub(super) fn parent(self) -> Option<Self> {
+    pub(crate) fn parent(self) -> Option<Self> {
         let level = self.level.checked_sub(1)?;
         Some(Self {
             slice: self.slice,
@@ -82,7 +82,7 @@ impl TreeNode {
     }
 
     /// The leaves below it; a leaf is its own.
-    pub(super) fn as_leaves(self) -> impl Iterator<Item = Self> {
+    pub(crate) fn as_leaves(self) -> impl Iterator<Item = Self> {
         let leaves = self.leaves();
         (0..LEAVES)
             .skip(leaves.start)
@@ -91,7 +91,7 @@ impl TreeNode {
     }
 
     /// The leaves below it, as a range of their numbers.
-    pub(super) fn leaves(self) -> std::ops::Range<usize> {
+    pub(crate) fn leaves(self) -> std::ops::Range<usize> {
         let width = usize::from(LEAVES) >> (BITS_PER_LEVEL * self.level.min(LEAF_LEVEL));
         let first = usize::from(self.index) * width;
         first..first + width
@@ -116,13 +116,13 @@ impl TreeNode {
     }
 
     /// Whether all its keys come before those of another node.
-    pub(super) fn is_before(self, other: Self) -> bool {
+    pub(crate) fn is_before(self, other: Self) -> bool {
         (self.slice, self.leaves().end) <= (other.slice, other.leaves().start)
     }
 }
 
 /// The number of the leaf of a key.
-pub(super) fn leaf_of(hash: KeyHash, partition_bits: u8) -> u16 {
+pub(crate) fn leaf_of(hash: KeyHash, partition_bits: u8) -> u16 {
     let within = hash.0 << partition_bits;
     (within >> (64 - u32::from(BITS_PER_LEVEL * LEAF_LEVEL))) as u16
 }

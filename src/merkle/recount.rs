@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
-use super::store_mark::StoreMark;
 use super::{Forest, LeafKey, Replaced};
 use crate::failpoints::{self, PlantedBug};
 use crate::key::PartitionId;
 use crate::store::{Batch, Family, SliceId, StoreError, StoredKey};
+use crate::transfer::StoreMark;
 use crate::version::Record;
 
 /// A key with its value.

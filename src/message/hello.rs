@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use crate::fixed_settings::FixedSettings;
-use crate::merkle::StoreAge;
 use crate::node::{IncarnationId, NodeId, StoreId};
+use crate::transfer::StoreAge;
 
 /// Identifies the sender. A node replies to nothing else before it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::layout::agreement::Ballot;
+use crate::layout::paxos::Ballot;
 use crate::layout::{Epoch, LayoutState, Turn};
 use crate::node::NodeId;
 use crate::store::DiskUsage;

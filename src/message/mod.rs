@@ -18,22 +18,6 @@ pub mod replica;
 mod table;
 pub mod tree;
 
-use serde::{Serialize, de::DeserializeOwned};
-
-use crate::layout::agreement::{Ballot, Promise, Refused};
-use crate::layout::{Epoch, EpochRecord, LayoutState};
-
-pub use codec::{DecodeError, decode, encode};
-pub use table::{Access, Kind, Path, Sender, TABLE, TableEntry};
-
-/// A request to the local node or a remote one.
-pub trait Message: Serialize + DeserializeOwned {
-    /// Its number in the table.
-    const KIND: Kind;
-    /// Its reply.
-    type Reply: Serialize + DeserializeOwned;
-}
-
 use client::{
     BucketCreate, BucketDescription, BucketList, Cluster, ClusterDescription, Counters,
     CountersDescription, Delete, DeleteBatch, Deleted, Founding, FoundingDescription, Get,
@@ -53,10 +37,25 @@ use replica::{
     Forward, Forwarded, HintPull, HintsPulled, ReplicaGet, ReplicaGot, ReplicaList, ReplicaListed,
     ReplicaPut, ReplicaStored,
 };
+use serde::{Serialize, de::DeserializeOwned};
 use tree::{
     RecordsPull, RecordsPulled, SliceClocksQuery, SliceClocksRead, TreeChildren, TreeChildrenRead,
     TreeRoots, TreeRootsRead,
 };
+
+use crate::layout::paxos::{Ballot, Promise, Refused};
+use crate::layout::{Epoch, EpochRecord, LayoutState};
+
+pub use codec::{DecodeError, decode, encode};
+pub use table::{Access, Kind, Path, Sender, TABLE, TableEntry};
+
+/// A request to the local node or a remote one.
+pub trait Message: Serialize + DeserializeOwned {
+    /// Its number in the table.
+    const KIND: Kind;
+    /// Its reply.
+    type Reply: Serialize + DeserializeOwned;
+}
 
 macro_rules! messages {
     ($($number:literal $message:ty => $reply:ty: $sender:ident $path:ident $access:ident;)*) => {

@@ -6,12 +6,15 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::gc::SliceClock;
 use crate::layout::View;
-use crate::merkle::{SetSums, SliceClock, StoreAge, TreeNode};
+use crate::merkle::TreeNode;
 use crate::message::hello::StoreState;
 use crate::node::NodeId;
+use crate::repair::SetSums;
 use crate::store::SliceId;
 use crate::time::WallTime;
+use crate::transfer::StoreAge;
 use crate::version::Origin;
 
 /// Reads the sums and clocks of all slices that the sender owns as well.

@@ -6,13 +6,13 @@ use bytes::Bytes;
 
 use super::reply::{RecordReply, ReplicaError};
 use super::summary::Summary;
-use crate::merkle::{LeafSum, SliceClock};
+use crate::gc::SliceClock;
+use crate::merkle::LeafSum;
 use crate::message::client::RequestError;
 use crate::node::{NodeId, OperationId};
 use crate::store::{Durability, StoredKey, Submission, Ticket};
 use crate::time::WallTime;
-use crate::version::{Attributes, ConflictRule, Context, Dot, RequestId};
-use crate::version::{Issued, Stamp};
+use crate::version::{Attributes, ConflictRule, Context, Dot, Issued, RequestId, Stamp};
 
 /// An action on one key. `A` is the handle of its sender.
 #[derive(Clone, Debug)]

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::failpoints::{self, PlantedBug};
-use crate::handoff::HintRoom;
+use crate::hints::HintRoom;
 use crate::node::NodeId;
 use crate::store::{Batch, DirtySlice, Family, HintKey, StoredKey, hint_value};
 use crate::time::WallTime;

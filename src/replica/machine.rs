@@ -18,12 +18,12 @@ use super::reply::{RecordReply, ReplicaError};
 use crate::counters::ReplicaCounters;
 use crate::entropy::Entropy;
 use crate::failpoints::{self, PlantedBug};
-use crate::handoff::HintRoom;
-use crate::merkle::{Clocks, Forest, Replaced, SliceClock, SliceClocks, Sum, TreeNode};
+use crate::gc::{Clocks, SliceClock, SliceClocks};
+use crate::hints::HintRoom;
+use crate::merkle::{Forest, Replaced, Sum, TreeNode};
 use crate::node::ShardId;
-use crate::store::DiskUsage;
 use crate::store::{
-    Completion, DirtySlice, Family, Peek, ReplicaStore, SliceId, StoreError, Ticket,
+    Completion, DirtySlice, DiskUsage, Family, Peek, ReplicaStore, SliceId, StoreError, Ticket,
 };
 use crate::time::WallTime;
 use crate::version::{ContextSecret, Origin, Record};

@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::command::Command;
 use crate::failpoints::{self, PlantedBug};
-use crate::merkle::{Clocks, SliceClock};
+use crate::gc::{Clocks, SliceClock};
 use crate::store::SliceId;
 use crate::version::{ConflictRule, Dot, Losses, Record, RecordError};
 

@@ -20,9 +20,10 @@ use super::reply::ReplicaError;
 use super::summary::Summary;
 use crate::entropy::Entropy;
 use crate::failpoints::{self, PlantedBug};
-use crate::handoff::HintRoom;
+use crate::gc::{ClockChange, Clocks, SliceClock};
+use crate::hints::HintRoom;
 use crate::limits::UNWRITTEN_BYTES_MAX;
-use crate::merkle::{ClockChange, Clocks, Forest, Replaced, SliceClock};
+use crate::merkle::{Forest, Replaced};
 use crate::node::{NodeId, OperationId, ShardId};
 use crate::store::{
     Batch, DirtySlice, Durability, Family, SliceId, StoreError, StoredKey, Submission, Ticket,

@@ -12,22 +12,22 @@ use super::full_disk;
 use super::hints::HintChange;
 use super::merge::{self, Processed};
 use super::mint::Mint;
+use super::pruning::{Last, Settling};
 use super::reply::{RecordReply, ReplicaError};
-use super::settling::{Last, Settling};
 use super::stamping::{is_restamped, outranking};
 use super::write::{self, Earlier, Written};
 use crate::counters::ReplicaCounters;
 use crate::entropy::Entropy;
 use crate::failpoints::{self, PlantedBug};
+use crate::gc::{Clocks, SliceClock};
 use crate::limits::{BURST_ANSWER_BYTES_MAX, CORRUPT_KEYS_MAX};
-use crate::merkle::{Clocks, Forest, Replaced, SliceClock};
+use crate::merkle::{Forest, Replaced};
 use crate::message::client::RequestError;
 use crate::node::ShardId;
-use crate::store::DiskUsage;
-use crate::store::StoredKey;
-use crate::version::ConflictRule;
-use crate::version::Stamp;
-use crate::version::{ContextSecret, Digest, Dot, Ghosts, Losses, Origin, Record, RecordError};
+use crate::store::{DiskUsage, StoredKey};
+use crate::version::{
+    ConflictRule, ContextSecret, Digest, Dot, Ghosts, Losses, Origin, Record, RecordError, Stamp,
+};
 
 /// Result of looking up a record.
 #[derive(Clone)]

@@ -2,46 +2,23 @@
 //!
 //! A snapshot is immutable and shared: a request keeps the one it started with.
 
-mod cancel;
-mod change;
-mod departures;
-mod new_bucket;
-mod plan;
-mod progress;
-mod readiness;
-mod removal;
-mod removal_checker;
-mod staging;
-mod survivors;
-mod warnings;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
 
 use crate::bucket::Bucket;
-use crate::key::{BucketId, KeyHash, PartitionId};
+use crate::key::{BucketId, KeyHash, PartitionId, shard_of};
 use crate::layout::{Layout, Phase, Placement, SharedLayout};
 use crate::message::client::{QuorumOptions, RequestError};
 use crate::node::{NodeId, ShardId};
 use crate::quorum::{Quorum, QuorumKind, Zones};
 use crate::store::{SliceId, StoredKey};
 
-pub use cancel::{CancelError, ChangeVote};
-pub use change::{Move, Reports};
-pub use new_bucket::NewBucket;
-pub use plan::PlanError;
-pub use progress::Progress;
-pub use readiness::{ReadinessError, check_readiness};
-pub use removal::RemovalError;
-pub use staging::StageError;
-pub use survivors::SurvivorsError;
-
 /// Layout and buckets at one instant.
 #[derive(Clone, Debug)]
 pub struct Ring {
-    layout: SharedLayout,
+    pub(crate) layout: SharedLayout,
     buckets: BTreeMap<String, Arc<Bucket>>,
     names: BTreeMap<BucketId, String>,
 }
@@ -186,7 +163,7 @@ impl Ring {
     }
 
     /// The least number of a slice's owners that reply to a read, whatever a request asks for.
-    fn least_r(&self, slice: SliceId, owners: &[NodeId]) -> usize {
+    pub(crate) fn least_r(&self, slice: SliceId, owners: &[NodeId]) -> usize {
         self.least(slice, owners, |bucket| bucket.r)
     }
 
@@ -246,9 +223,4 @@ impl Target {
     pub fn shard(&self, shards: u16) -> ShardId {
         shard_of(self.partition(), shards)
     }
-}
-
-/// The shard that holds a partition, on a node with `shards` shards.
-pub fn shard_of(partition: PartitionId, shards: u16) -> ShardId {
-    ShardId(partition.0 % shards.max(1))
 }

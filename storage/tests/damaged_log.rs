@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use cartwheel::merkle::StoreMark;
 use cartwheel::store::{Durability, Family, ReplicaStore};
+use cartwheel::transfer::StoreMark;
 use cartwheel_storage::{OpenError, RocksStore};
 use tempfile::TempDir;
 

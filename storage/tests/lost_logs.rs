@@ -4,9 +4,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use cartwheel::gc::ClockKey;
 use cartwheel::key::{BucketId, KeyHash};
-use cartwheel::merkle::{ClockKey, Forest, Replaced, StoreMark};
+use cartwheel::merkle::{Forest, Replaced};
 use cartwheel::store::{Batch, Durability, Family, ReplicaStore, SliceId, StoredKey};
+use cartwheel::transfer::StoreMark;
 use cartwheel::version::Record;
 use cartwheel_storage::{OpenError, RocksStore};
 use tempfile::TempDir;

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel::coordination::{ClientRequest, Coordinator, Demand, Effect, Known, Missed};
+use cartwheel::gc::SliceClock;
 use cartwheel::layout::View;
 use cartwheel::limits::REPLICA_CREDITS;
-use cartwheel::merkle::SliceClock;
 use cartwheel::message::client::RequestError;
 use cartwheel::node::{NodeId, OperationId};
 use cartwheel::replica::{Action, Delivery, RecordReply, ReplicaError, ReplicaReply};

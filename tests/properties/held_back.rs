@@ -6,10 +6,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cartwheel::gc::{SliceClock, SliceClocks};
 use cartwheel::key::{BucketId, KeyHash, PartitionId};
-use cartwheel::merkle::{
-    Contents, ContentsRead, Detail, Doubtful, PullRounds, Pulling, RecordsReply, SliceClock,
-    SliceClocks, TreeNode,
+use cartwheel::merkle::TreeNode;
+use cartwheel::repair::{
+    Contents, ContentsRead, Detail, Doubtful, PullRounds, Pulling, RecordsReply,
 };
 use cartwheel::replica::{Action, ClientWrite, Exchanged, RecordReply, ReplicaReply};
 use cartwheel::store::{SliceId, StoredKey};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cartwheel::coordination::{Coordinator, Effect, Missed};
-use cartwheel::handoff::{HintBounds, HintCounts, HintRoom};
+use cartwheel::hints::{HintBounds, HintCounts, HintRoom};
 use cartwheel::layout::View;
 use cartwheel::node::{NodeId, OperationId};
 use cartwheel::replica::{

@@ -3,8 +3,8 @@
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
+use cartwheel::gc::SliceClock;
 use cartwheel::key::{BucketId, KeyHash, PartitionId};
-use cartwheel::merkle::SliceClock;
 use cartwheel::node::{NodeId, OperationId, ShardId};
 use cartwheel::replica::{Action, Command, Effect, Replica, ReplicaReply};
 use cartwheel::store::{

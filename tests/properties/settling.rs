@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cartwheel::gc::{SliceClock, SliceClocks};
 use cartwheel::limits::COUNTERS_KEPT_MAX;
-use cartwheel::merkle::{SliceClock, SliceClocks};
 use cartwheel::replica::{Action, ClientWrite, RecordReply, ReplicaReply};
 use cartwheel::time::WallTime;
 use cartwheel::version::{Context, Dot, Origin, Record, RequestId};

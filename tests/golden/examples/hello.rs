@@ -1,9 +1,9 @@
 //! Greetings.
 
 use cartwheel::fixed_settings::FixedSettings;
-use cartwheel::merkle::StoreAge;
 use cartwheel::message::hello::{Hello, Speaker, StoreState, Welcome};
 use cartwheel::node::{IncarnationId, NodeId, StoreId};
+use cartwheel::transfer::StoreAge;
 use cartwheel::version::SecretDigest;
 
 use super::{Example, reply, request};

@@ -1,27 +1,26 @@
 //! The members of a cluster, and how they agree on the next layout.
 
 use cartwheel::bucket::Bucket;
-use cartwheel::layout::agreement::{Accepted, Ballot, Promise, Refused};
 use cartwheel::layout::claim::Candidate;
+use cartwheel::layout::paxos::{Accepted, Ballot, Promise, Refused};
 use cartwheel::layout::{
     Epoch, EpochRecord, FormerMember, LayoutState, Lineage, Member, MemberEvent, Phase, Turn, View,
 };
 use cartwheel::membership::MemberState;
 use cartwheel::message::client::{
-    Cluster, ClusterDescription, ClusterMember, LayoutCommit, LayoutHistory, LayoutPlan,
-    LayoutStage, MemberChange, MemberShare, PlanWarning, PlannedLayout, StagedChange,
+    Cluster, ClusterDescription, ClusterMember, LayoutCancel, LayoutCommit, LayoutHistory,
+    LayoutPlan, LayoutStage, MemberChange, MemberShare, PlanWarning, PlannedLayout, StagedChange,
     TransferDescription, TransferWait, Transfers, TransfersDescription,
 };
 use cartwheel::message::layout::{
-    LayoutAccept, LayoutPrepare, LayoutPropose, LayoutPull, LayoutPush, LayoutRemove, Removal,
+    CancelVote, LayoutAccept, LayoutPrepare, LayoutPropose, LayoutPull, LayoutPush, LayoutRemove,
+    Readiness, ReadinessQuery, Removal,
 };
 use cartwheel::node::NodeId;
+use cartwheel::store::DiskUsage;
 use cartwheel::time::WallTime;
 
 use super::{Example, reply, request};
-use cartwheel::message::client::LayoutCancel;
-use cartwheel::message::layout::{CancelVote, Readiness, ReadinessQuery};
-use cartwheel::store::DiskUsage;
 
 pub fn examples() -> Vec<Example> {
     let mut examples = of_clients();

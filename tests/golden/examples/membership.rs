@@ -1,5 +1,6 @@
 //! What nodes tell each other of the members.
 
+use cartwheel::cluster::Progress;
 use cartwheel::layout::{Phase, View};
 use cartwheel::membership::{
     Beat, Life, Member, MemberState, MemberVersions, Profile, ProfileVersion, PublishedProfile,
@@ -7,7 +8,6 @@ use cartwheel::membership::{
 };
 use cartwheel::message::membership::{MembersPull, MembersPulled, MembersPush};
 use cartwheel::node::{IncarnationId, NodeId};
-use cartwheel::ring::Progress;
 
 use super::{Example, reply, request};
 

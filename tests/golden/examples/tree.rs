@@ -1,17 +1,20 @@
 //! Messages of anti-entropy.
 
 use bytes::Bytes;
+use cartwheel::gc::SliceClock;
 use cartwheel::key::PartitionId;
 use cartwheel::layout::{Phase, View};
-use cartwheel::merkle::{SetSums, SliceClock, StoreAge, TreeNode};
+use cartwheel::merkle::TreeNode;
 use cartwheel::message::hello::StoreState;
 use cartwheel::message::tree::{
     NodeContents, RecordsPull, RecordsPulled, SliceClocksQuery, SliceClocksRead, TreeChildren,
     TreeChildrenRead, TreeRoots, TreeRootsRead,
 };
 use cartwheel::node::{IncarnationId, NodeId, StoreId};
+use cartwheel::repair::SetSums;
 use cartwheel::store::SliceId;
 use cartwheel::time::WallTime;
+use cartwheel::transfer::StoreAge;
 use cartwheel::version::{Dot, Origin};
 
 use super::{Example, reply, request};

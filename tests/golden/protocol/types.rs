@@ -12,7 +12,6 @@ use cartwheel::fixed_settings::{FixedSettings, SettingConflict};
 use cartwheel::layout::{EpochRecord, MemberEvent, View};
 use cartwheel::listing::CursorError;
 use cartwheel::membership::MemberState;
-use cartwheel::merkle::StoreAge;
 use cartwheel::message::client::{
     BucketCreate, BucketDescription, BucketList, ClockStatus, Cluster, ClusterDescription,
     ClusterMember, Counters, CountersDescription, Delete, DeleteBatch, Deleted, Explain,
@@ -28,13 +27,13 @@ use cartwheel::message::client::{
 use cartwheel::message::hello::{Hello, Speaker, StoreState, Welcome};
 use cartwheel::message::{Kind, TABLE};
 use cartwheel::store::DiskUsage;
-use cartwheel::version::{Attributes, ConflictRule, ContextError, Dot};
+use cartwheel::transfer::StoreAge;
+use cartwheel::version::{Attributes, ConflictRule, ContextError, Dot, Issued};
 
 use super::document::Document;
 use super::schema::{Schema, Variant};
 use super::serde_names::{Shape, shape_of, shape_of_variant};
 use crate::examples::{self, Example, Part};
-use cartwheel::version::Issued;
 
 /// From here on kinds are for nodes, and the page does not describe them.
 pub const FIRST_OF_NODES: Kind = Kind(64);

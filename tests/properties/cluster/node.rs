@@ -5,8 +5,9 @@ use std::sync::{Arc, Mutex};
 
 use cartwheel::coordination::{ClientRequest, Coordinator, CoordinatorOptions, Effect as Wish};
 use cartwheel::entropy::Entropy;
+use cartwheel::gc::Clocks;
 use cartwheel::layout::{Phase, View};
-use cartwheel::merkle::{Clocks, Forest, LeafLoad};
+use cartwheel::merkle::{Forest, LeafLoad};
 use cartwheel::message::client::ClientReply;
 use cartwheel::node::{NodeId, OperationId, ShardId};
 use cartwheel::replica::{Action, Command, Effect, Replica, ReplicaReply};

@@ -1,0 +1,261 @@
+//! The comparison of this node with one peer.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use cartwheel::background::{CopyPace, Delivered};
+use cartwheel::failpoints::{self, PlantedBug};
+use cartwheel::gc::SliceClocks;
+use cartwheel::key::shard_of;
+use cartwheel::merkle::TreeNode;
+use cartwheel::message::client::RequestError;
+use cartwheel::message::tree::{TreeChildren, TreeRoots, TreeRootsRead};
+use cartwheel::node::{NodeId, ShardId};
+use cartwheel::repair::{Compared, Ended, Exchange, Exchanged, Found, PullError};
+use cartwheel::store::{DiskPressure, DiskUsage, SliceId};
+use cartwheel::time::WallTime;
+use cartwheel::version::Origin;
+
+use super::AntiEntropyParts;
+use super::foreground::end_step;
+use super::record_pulls::Pulled;
+use super::trees::sums;
+use crate::bridge::CallError;
+use crate::runtime::post;
+use crate::shard::JoinClocks;
+
+/// The time that an owner waits for a reply: a page of records from a slow disk takes a second.
+pub(super) const REPLY_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Why a comparison has ended early.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ComparisonError {
+    /// The peer did not reply.
+    #[error(transparent)]
+    Peer(#[from] CallError),
+    /// This node could not read its own trees or records.
+    #[error(transparent)]
+    Own(#[from] RequestError),
+    /// The peer has sent the sums of other nodes.
+    #[error("the peer has sent sums of other nodes than requested")]
+    OtherSums,
+    /// This node takes no transfer.
+    #[error("the disk has only {} MB free: free some space, or run `cartwheel cluster cancel`", .0.free_bytes / 1_000_000)]
+    DiskLow(DiskUsage),
+    /// The records of the peer could not be taken.
+    #[error(transparent)]
+    Pull(#[from] PullError),
+}
+
+impl ComparisonError {
+    /// Whether the peer is down or the disk is low, which others report.
+    pub(super) fn is_outage(&self) -> bool {
+        matches!(
+            self,
+            Self::Peer(CallError::Unreachable { .. }) | Self::DiskLow(_)
+        )
+    }
+
+    /// Whether the whole exchange is void.
+    fn is_final(&self) -> bool {
+        self.is_outage() || matches!(self, Self::Pull(PullError::Reopened))
+    }
+
+    /// How the comparison of some records has ended with it.
+    fn as_end(&self) -> Ended {
+        match self {
+            Self::Peer(
+                CallError::TimedOut { .. } | CallError::Refused(RequestError::TimedOut { .. }),
+            ) => Ended::TimedOut,
+            _ => Ended::Failed,
+        }
+    }
+}
+
+impl AntiEntropyParts {
+    /// Pulls every record that a peer has and this node lacks, and then joins the clocks that the peer had.
+    pub(super) async fn compare(
+        &self,
+        peer: NodeId,
+        complete_as_of: Option<WallTime>,
+    ) -> Result<(Compared, Exchanged), ComparisonError> {
+        let mut exchange = self.begin(peer, complete_as_of).await?;
+        if failpoints::is_planted(PlantedBug::JoinTheClockFirst) {
+            self.join_clocks(&exchange.clone().finish().complete, &exchange.own_origins);
+        }
+        self.report_start(peer, &exchange);
+        let mut found = Compared {
+            as_of: exchange.as_of,
+            deferred: self.defer_copies(peer, &mut exchange),
+            ..Compared::default()
+        };
+        let pace = &mut self.pace();
+        loop {
+            match exchange.descent.next(pace.at_once().into()) {
+                Found::Inner(nodes) => self.descend(peer, nodes, &mut exchange).await?,
+                Found::Records(nodes) => {
+                    self.check_disk(&nodes)?;
+                    found.nodes += nodes.len() as u64;
+                    let began = self.shards.clock.now();
+                    let outcome = self.pull_records(peer, &nodes, &exchange).await;
+                    let goes_on = exchange.descent.ended(&nodes, end_of(&outcome));
+                    match outcome {
+                        Ok(pulled) => {
+                            found.add(pulled.merged);
+                            found.compared += pulled.compared;
+                            end_step(&self.shards, pace, pulled.step(began)).await;
+                            self.report_stored(pulled.merged, pace);
+                        }
+                        Err(error) if error.is_final() || !goes_on => return Err(error),
+                        Err(error) => tracing::debug!(%peer, %error, "could not compare records"),
+                    }
+                }
+                Found::Nothing => {
+                    found.unread = exchange.descent.unread();
+                    if failpoints::is_planted(PlantedBug::JoinTheClockOfTheEnd) {
+                        exchange = self.begin(peer, complete_as_of).await?;
+                    }
+                    let exchanged = exchange.finish();
+                    self.join_clocks(&exchanged.complete, &exchanged.own_origins);
+                    return Ok((found, exchanged));
+                }
+            }
+        }
+    }
+
+    /// Stops a transfer to this node at the low watermark.
+    fn check_disk(&self, nodes: &[TreeNode]) -> Result<(), ComparisonError> {
+        let disk = self.store.upgrade().and_then(|store| store.disk_usage());
+        let ring = self.shards.ring.read();
+        let is_transfer = || {
+            nodes
+                .iter()
+                .any(|node| ring.takes_over(node.slice, self.node))
+        };
+        let low = DiskUsage::reaches(disk, DiskPressure::Low).filter(|_| is_transfer());
+        low.map_or(Ok(()), |disk| Err(ComparisonError::DiskLow(disk)))
+    }
+
+    fn pace(&self) -> CopyPace {
+        match self.shards.ring.read().only_moves() && !self.rebuild.is_new() {
+            true => CopyPace::patient(self.move_rest_factor),
+            false => CopyPace::default(),
+        }
+    }
+
+    /// Leaves out what the peer still copies, unless this store is rebuilt: then it needs every owner.
+    fn defer_copies(&self, peer: NodeId, exchange: &mut Exchange) -> u64 {
+        let (ring, is_new) = (self.shards.ring.current(), self.rebuild.is_new());
+        exchange.defer_copies(|slice| !is_new && ring.takes_over(slice, peer))
+    }
+
+    /// Shows operators that a copy from a peer begins.
+    fn report_start(&self, peer: NodeId, exchange: &Exchange) {
+        let ring = self.shards.ring.current();
+        self.takeover
+            .lock()
+            .begin((self.node, peer), exchange, &ring);
+        if let Some((own, all)) = exchange.all_records() {
+            self.rebuild.transfer.lock().begin(peer, own, all);
+        }
+    }
+
+    fn report_stored(&self, stored: Delivered, pace: &CopyPace) {
+        let (makes_way, now) = (pace.makes_way(), self.shards.clock.now());
+        self.takeover.lock().transfer.stored(stored, makes_way, now);
+        self.rebuild.transfer.lock().stored(stored, makes_way, now);
+    }
+
+    /// Reads the slices that both own, first those of the peer.
+    async fn begin(
+        &self,
+        peer: NodeId,
+        complete_as_of: Option<WallTime>,
+    ) -> Result<Exchange, ComparisonError> {
+        let age = self.rebuild.next_age();
+        // After a restart the peer that knows of a loss may be down.
+        let has_lost = self.rebuild.completeness().lock().mark.has_lost;
+        if age.is_some() || has_lost {
+            self.save_mark().await?;
+        }
+        let roots = TreeRoots {
+            owner: self.node,
+            age,
+            complete_as_of,
+        };
+        let call = self.peers.call_within(peer, roots, REPLY_TIMEOUT);
+        let there: TreeRootsRead = call.await?;
+        self.rebuild.heard(peer, there.state);
+        let slices = self.shards.ring.current().slices_of(self.node, self.node);
+        let read = self.shards.read_slices(&slices).await?;
+        let origins = read.iter().map(|read| read.origin).collect();
+        let here = read.into_iter().flat_map(|read| read.slices);
+        let mut exchange = Exchange::new(there, here.collect(), origins);
+        exchange.includes_queued = age.is_none();
+        Ok(exchange)
+    }
+
+    /// What a node without peers knows: the clocks of all its slices.
+    pub(super) async fn alone(&self) -> Result<Exchanged, RequestError> {
+        let ring = self.shards.ring.current();
+        let slices = ring.slices_of(self.node, self.node);
+        let read = self.shards.read_slices(&slices).await?;
+        let own_origins = read.iter().map(|read| read.origin).collect();
+        let slices = read.into_iter().flat_map(|read| read.slices);
+        Ok(Exchanged {
+            own_origins,
+            own: slices
+                .map(|(slice, _, clock)| (slice, Arc::new(clock)))
+                .collect(),
+            knows_all: true,
+            view: ring.layout().view(),
+            ..Exchanged::default()
+        })
+    }
+
+    /// Joins clocks, behind all records that were merged.
+    pub(super) fn join_clocks(&self, clocks: &SliceClocks, origins: &[Origin]) {
+        let shards = self.shards.shards();
+        for (shard, (replica, origin)) in (0..)
+            .map(ShardId)
+            .zip(self.shards.replicas.iter().zip(origins))
+        {
+            let own = |(slice, _): &(&SliceId, _)| shard_of(slice.partition, shards) == shard;
+            let own = clocks.iter().filter(own);
+            let joined = JoinClocks {
+                origin: *origin,
+                clocks: own
+                    .map(|(slice, clock)| (*slice, Arc::clone(clock)))
+                    .collect(),
+            };
+            post(replica, joined);
+        }
+    }
+
+    async fn descend(
+        &self,
+        peer: NodeId,
+        nodes: Vec<TreeNode>,
+        exchange: &mut Exchange,
+    ) -> Result<(), ComparisonError> {
+        let children = nodes.iter().copied().flat_map(TreeNode::children);
+        let here = sums(&self.shards, &children.collect::<Vec<_>>()).await?;
+        let request = TreeChildren {
+            nodes: nodes.clone(),
+        };
+        let call = self.peers.call_within(peer, request, REPLY_TIMEOUT);
+        match exchange.compare(&nodes, &here, &call.await?)? {
+            true => Ok(()),
+            false => Err(ComparisonError::OtherSums),
+        }
+    }
+}
+
+fn end_of(outcome: &Result<Pulled, ComparisonError>) -> Ended {
+    match outcome {
+        Ok(pulled) if pulled.is_complete() => Ended::Complete,
+        Ok(pulled) if pulled.has_stored_all() => Ended::Readable,
+        Ok(_) => Ended::Partly,
+        Err(error) => error.as_end(),
+    }
+}

@@ -1,0 +1,267 @@
+//! The records of nodes that differ: read for a peer, and pulled from one.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use cartwheel::background::{CopyStep, Delivered, Foreground};
+use cartwheel::failpoints::{self, PlantedBug};
+use cartwheel::merkle::TreeNode;
+use cartwheel::message::client::RequestError;
+use cartwheel::message::tree::{RecordsPull, RecordsPulled};
+use cartwheel::node::{NodeId, OperationId};
+use cartwheel::repair::{
+    Contents, ContentsRead, Detail, Doubtful, Exchange, PullRounds, Pulling, RecordsReply,
+};
+use cartwheel::replica::{Action, Command, Exchanged, ReplicaError};
+use cartwheel::ring::Target;
+use cartwheel::store::{Durability, Range, RangeRead, StoredKey};
+use cartwheel::time::Moment;
+use cartwheel::version::Record;
+use tokio::sync::{Semaphore, mpsc, oneshot};
+
+use super::AntiEntropyParts;
+use super::comparison::{ComparisonError, REPLY_TIMEOUT};
+use super::foreground::foreground;
+use crate::runtime::ReadRange;
+use crate::shard::Requester;
+use crate::wire::ReplyTo;
+
+/// Actions on records of this node at the same time: less than half of the loads that a shard has at once.
+const ACTIONS_AT_ONCE: usize = 200;
+
+/// What a pull has brought.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Pulled {
+    /// The records that this node lacked, and those that it has stored.
+    pub(super) merged: Delivered,
+    /// Own records that were read.
+    pub(super) compared: u64,
+    /// The requests of the peer's clients.
+    requests: Foreground,
+    /// Whether the peer has sent every record that it had.
+    is_whole: bool,
+}
+
+impl Pulled {
+    /// The pull as a step of a copy.
+    pub(super) fn step(&self, began: Moment) -> CopyStep {
+        CopyStep {
+            began,
+            outcome: self.merged,
+            read: self.compared,
+            requests: self.requests,
+        }
+    }
+
+    /// Whether this node has everything that the peer had.
+    pub(super) fn is_complete(&self) -> bool {
+        let ignores = failpoints::is_planted(PlantedBug::JoinWhatWasUnreadable);
+        (self.is_whole || ignores) && self.has_stored_all()
+    }
+
+    /// Whether this node has everything that the peer could read.
+    pub(super) fn has_stored_all(&self) -> bool {
+        self.merged.delivered == self.merged.tried
+    }
+}
+
+impl AntiEntropyParts {
+    /// Reads the records that a peer lacks.
+    pub(super) async fn records_pull(
+        self,
+        pull: RecordsPull,
+    ) -> Result<RecordsPulled, RequestError> {
+        let mut reply = RecordsReply::new(pull, self.partition_bits(), self.forgettable.current());
+        while let Some(range) = reply.range() {
+            reply.read(self.read(range).await?);
+        }
+        let Foreground { answered, slow } = foreground(&self.shards);
+        Ok(RecordsPulled {
+            requests: (answered, slow),
+            ..reply.finish(self.opening())
+        })
+    }
+
+    /// Pulls the records of nodes of the trees that this node lacks, and merges them into its own.
+    pub(super) async fn pull_records(
+        &self,
+        peer: NodeId,
+        nodes: &[TreeNode],
+        exchange: &Exchange,
+    ) -> Result<Pulled, ComparisonError> {
+        let mut pulled = Pulled {
+            merged: Delivered::default(),
+            compared: 0,
+            requests: Foreground::default(),
+            is_whole: true,
+        };
+        let mut rounds = PullRounds::new(nodes);
+        while let Some((detail, nodes)) = rounds.next_round() {
+            let doubtful = self.pull_all(peer, nodes, detail, exchange, &mut pulled);
+            rounds.ended(doubtful.await?);
+        }
+        Ok(pulled)
+    }
+
+    /// Pulls the records of nodes, as many at once as fit a message. Returns those that have to be pulled again.
+    async fn pull_all(
+        &self,
+        peer: NodeId,
+        nodes: Vec<TreeNode>,
+        detail: Detail,
+        exchange: &Exchange,
+        pulled: &mut Pulled,
+    ) -> Result<Doubtful, ComparisonError> {
+        let mut doubtful = Doubtful::default();
+        let mut pulling = Pulling::new(exchange.opening);
+        for node in nodes {
+            pulling.add(self.contents(node, exchange, detail, pulled).await?);
+            if pulling.is_full() {
+                let full = std::mem::replace(&mut pulling, Pulling::new(exchange.opening));
+                doubtful.add(self.pull(peer, full, exchange, pulled).await?);
+            }
+        }
+        doubtful.add(self.pull(peer, pulling, exchange, pulled).await?);
+        Ok(doubtful)
+    }
+
+    async fn pull(
+        &self,
+        peer: NodeId,
+        mut pulling: Pulling,
+        exchange: &Exchange,
+        pulled: &mut Pulled,
+    ) -> Result<Doubtful, ComparisonError> {
+        while let Some(pull) = pulling.next() {
+            let call = self.peers.call_within(peer, pull, REPLY_TIMEOUT);
+            let reply: RecordsPulled = call.await?;
+            (pulled.requests.answered, pulled.requests.slow) = reply.requests;
+            pulling.take(&reply, self.partition_bits())?;
+            pulled.merged += self.merge(reply.records, exchange).await;
+        }
+        pulled.is_whole &= pulling.is_whole();
+        let mut doubtful = pulling.doubtful(self.partition_bits());
+        // An empty record takes away what the peer has replaced and forgotten.
+        let nothing = Record::new().encode();
+        let obsolete = std::mem::take(&mut doubtful.obsolete).into_iter();
+        let obsolete = obsolete.map(|key| (key.as_bytes().clone(), nothing.clone()));
+        pulled.merged += self.merge(obsolete.collect(), exchange).await;
+        Ok(doubtful)
+    }
+
+    /// Reads the records of a node.
+    async fn contents(
+        &self,
+        node: TreeNode,
+        exchange: &Exchange,
+        detail: Detail,
+        pulled: &mut Pulled,
+    ) -> Result<Contents, RequestError> {
+        let theirs = exchange.clock(node.slice);
+        let contents = ContentsRead::new(node, self.partition_bits(), theirs);
+        let mut contents = contents.telling(detail, exchange.own_clock(node.slice));
+        loop {
+            let read = self.read(contents.range()).await?;
+            pulled.compared += read.entries.len() as u64;
+            if let Some(contents) = contents.read(&read) {
+                return Ok(contents);
+            }
+        }
+    }
+
+    /// Merges records of a peer into the replicas, and waits until they are written.
+    async fn merge(&self, records: Vec<(Bytes, Bytes)>, exchange: &Exchange) -> Delivered {
+        let tried = u32::try_from(records.len()).unwrap_or(u32::MAX);
+        let actions = records.into_iter().filter_map(|(key, record)| {
+            let target = self.target(key)?;
+            let clock = exchange.clock(target.stored.slice());
+            let exchanged = Box::new(Exchanged { record, clock });
+            Some((target, Action::Exchange(exchanged)))
+        });
+        let delivered = self.execute(actions.collect()).await;
+        Delivered { tried, delivered }
+    }
+
+    /// Executes actions on records of this node, a few hundred at a time: clients need the same disk. Returns how
+    /// many have succeeded.
+    pub(super) async fn execute(&self, actions: Vec<(Target, Action)>) -> u32 {
+        let (mut actions, mut succeeded) = (actions.into_iter(), 0);
+        loop {
+            let next: Vec<_> = actions.by_ref().take(ACTIONS_AT_ONCE).collect();
+            if next.is_empty() {
+                return succeeded;
+            }
+            succeeded += self.execute_at_once(next).await;
+        }
+    }
+
+    /// Executes actions, and repairs records that are corrupt.
+    async fn execute_at_once(&self, actions: Vec<(Target, Action)>) -> u32 {
+        let (sender, mut outcomes) = mpsc::channel(actions.len().max(1));
+        let (mut commands, mut targets) = (self.shards.commands(), Vec::new());
+        for (number, (target, action)) in actions.into_iter().enumerate() {
+            let requester = Requester::AntiEntropy(sender.clone(), number);
+            let shard = target.shard(self.shards.shards());
+            commands.push(shard, command(requester, &target, action));
+            targets.push(target);
+        }
+        commands.send();
+        drop(sender);
+        let mut succeeded = 0;
+        // A replica that restarts drops its commands with their senders.
+        while let Some((number, outcome)) = outcomes.recv().await {
+            succeeded += u32::from(outcome.is_ok());
+            if outcome == Err(ReplicaError::Corrupt) {
+                self.repair_key(&targets[number]).await;
+            }
+        }
+        succeeded
+    }
+
+    /// Repairs a corrupt record from the other owners.
+    async fn repair_key(&self, target: &Target) {
+        let credit = Arc::new(Semaphore::new(1)).try_acquire_owned();
+        let (sender, read) = oneshot::channel();
+        let Ok(credit) = credit else {
+            return;
+        };
+        self.shards
+            .repair_local(ReplyTo::local(self.node, sender, credit), target.clone());
+        // The next comparison tells whether it has helped.
+        let _ = read.await;
+    }
+
+    /// Locates a key of a bucket that this node knows.
+    pub(super) fn target(&self, key: Bytes) -> Option<Target> {
+        let key = StoredKey::parse(key).ok()?;
+        let ring = self.shards.ring.current();
+        let target = ring.target(ring.bucket_of(key.bucket())?, &key.key());
+        (target.stored == key && target.owners().contains(&self.node)).then_some(target)
+    }
+
+    pub(super) async fn read(&self, range: Range) -> Result<RangeRead, RequestError> {
+        let node = self.node;
+        let read = self.ranges.send(ReadRange(range)).await;
+        read.unwrap_or(Err(RequestError::Restarted { node }))
+    }
+
+    pub(super) fn partition_bits(&self) -> u8 {
+        self.shards.ring.read().layout().partition_bits()
+    }
+}
+
+/// In a synced bucket a read must show nothing that a power cut could take back.
+fn command(requester: Requester, target: &Target, action: Action) -> Command<Requester> {
+    Command {
+        requester,
+        operation: OperationId::default(),
+        key: target.stored.clone(),
+        rule: target.bucket.conflict,
+        durability: match target.bucket.durability.is_synced() {
+            true => Durability::Synced,
+            false => Durability::Marked,
+        },
+        stands_in_for: None,
+        action,
+    }
+}

@@ -1,0 +1,177 @@
+//! The trees of a node, which are those of its shards, and the requests of other owners for them.
+
+use std::sync::Arc;
+
+use cartwheel::failpoints::{self, PlantedBug};
+use cartwheel::key::shard_of;
+use cartwheel::limits::{RANGE_BYTES_MAX, TREE_NODES_MAX};
+use cartwheel::merkle::{Sum, TreeNode};
+use cartwheel::message::client::RequestError;
+use cartwheel::message::hello::StoreState;
+use cartwheel::message::tree::{
+    RecordsPull, SliceClocksQuery, SliceClocksRead, TreeChildren, TreeChildrenRead, TreeRoots,
+    TreeRootsRead,
+};
+use cartwheel::node::{NodeId, ShardId};
+use cartwheel::store::{Family, Range, SliceId, StoredKey, hint_recorded};
+use cartwheel::time::WallTime;
+
+use super::AntiEntropyParts;
+use super::dirty_marks::{marks_for, post_removals};
+use crate::bridge::Router;
+use crate::cluster::SaveMark;
+use crate::runtime::post;
+use crate::shard::{ReadSums, ShardDispatcher};
+
+impl AntiEntropyParts {
+    /// Adds the handlers of requests from other owners.
+    pub fn routes(self, router: &mut Router) {
+        let own = self.clone();
+        router.route(move |roots: TreeRoots| own.clone().roots(roots));
+        let own = self.clone();
+        router.route(move |children: TreeChildren| own.clone().children(children.nodes));
+        let own = self.clone();
+        router.route(move |SliceClocksQuery| own.clone().slice_clocks());
+        router.route(move |pull: RecordsPull| self.clone().records_pull(pull));
+    }
+
+    async fn roots(self, request: TreeRoots) -> Result<TreeRootsRead, RequestError> {
+        let (owner, as_of) = (request.owner, self.shards.clock.wall());
+        // A restart would forget it. The reply does not wait for the disk, and the next request repeats what is lost.
+        if request
+            .age
+            .is_some_and(|age| self.rebuild.hear_age(owner, age))
+        {
+            post(&self.ring_actor, SaveMark);
+        }
+        if let Some(complete) = request.complete_as_of {
+            self.remove_marks(owner, complete).await?;
+        }
+        if request.age.is_none() && !failpoints::is_planted(PlantedBug::RebuildWithoutTheQueued) {
+            self.write_queued().await?;
+        }
+        let (opening, ring) = (self.opening(), self.shards.ring.current());
+        let was_new = self.rebuild.is_new();
+        let shared = ring.slices_of(self.node, owner);
+        let read = self
+            .shards
+            .read_slices(&ring.slices_of(owner, owner))
+            .await?;
+        let origins = read.iter().map(|read| read.origin).collect();
+        let slices = read.into_iter().flat_map(|read| read.slices);
+        let is_shared = |(slice, ..): &(SliceId, _, _)| shared.binary_search(slice).is_ok();
+        let (slices, others): (Vec<_>, Vec<_>) = slices.partition(is_shared);
+        // Nobody but a fallback has records of a slice that it does not own.
+        let mut stands_in = Vec::new();
+        for (slice, sum, _) in others {
+            let has_records = match sum {
+                Some(sum) => sum.short() != Sum::EMPTY,
+                None => self.has_records(slice).await?,
+            };
+            if has_records {
+                stands_in.push(slice);
+            }
+        }
+        Ok(TreeRootsRead::new(
+            (as_of, self.state_since(was_new), ring.layout().view()),
+            opening,
+            origins,
+            slices,
+            stands_in,
+        ))
+    }
+
+    /// The state of the store after a read of its trees. Sums from before the end of a rebuild may lack its last records.
+    fn state_since(&self, was_new: bool) -> StoreState {
+        match self.rebuild.state() {
+            StoreState::Complete if was_new => StoreState::Partial,
+            state => state,
+        }
+    }
+
+    /// Waits until ranges show the queued records, for a peer that rebuilds: its lost store may have acknowledged one of
+    /// them, and still counts for that write. The store writes in order, so any write will do.
+    async fn write_queued(&self) -> Result<(), RequestError> {
+        let has_queued = self
+            .shards
+            .figures
+            .iter()
+            .any(|own| own.lock().unwritten > 0);
+        match has_queued {
+            true => self.save_mark().await,
+            false => Ok(()),
+        }
+    }
+
+    /// The clocks of the slices that this node owns.
+    async fn slice_clocks(self) -> Result<SliceClocksRead, RequestError> {
+        let owned = self.shards.ring.current().slices_of(self.node, self.node);
+        let read = self.shards.read_slices(&owned).await?.into_iter();
+        let slices = read.flat_map(|read| read.slices);
+        Ok(SliceClocksRead::new(
+            slices.map(|(slice, _, clock)| (slice, clock)),
+        ))
+    }
+
+    /// Whether the store has a record of a slice whose sum is unknown.
+    async fn has_records(&self, slice: SliceId) -> Result<bool, RequestError> {
+        let (from, until) = StoredKey::range_of(slice);
+        let first = Range {
+            family: Family::Objects,
+            from,
+            until,
+            entries_max: 1,
+            bytes_max: RANGE_BYTES_MAX,
+        };
+        Ok(!self.read(first).await?.entries.is_empty())
+    }
+
+    /// Changes when a shard draws a new origin, so whenever this node may have lost a record.
+    pub(super) fn opening(&self) -> u64 {
+        let figures = self.shards.figures.iter();
+        let origins = figures.filter_map(|own| own.lock().origin);
+        origins.fold(0, |sum, origin| sum.wrapping_add(origin.0))
+    }
+
+    /// Removes the marks for an owner from before a time. One that is written again at the same moment may go
+    /// with them: marks are for people, and the next comparison finds everything anyway.
+    async fn remove_marks(&self, owner: NodeId, before: WallTime) -> Result<(), RequestError> {
+        let marks = self.read(marks_for(owner)).await?.entries.into_iter();
+        let marks = marks.filter(|(_, value)| hint_recorded(value) < Some(before));
+        post_removals(&self.shards, marks.map(|(key, _)| key));
+        Ok(())
+    }
+
+    async fn children(self, nodes: Vec<TreeNode>) -> Result<TreeChildrenRead, RequestError> {
+        let nodes = nodes.into_iter().take(TREE_NODES_MAX);
+        let nodes = nodes.filter(|node| node.is_valid());
+        let children: Vec<_> = nodes.flat_map(TreeNode::children).collect();
+        let sums = sums(&self.shards, &children).await?;
+        let opening = self.opening();
+        Ok(TreeChildrenRead { sums, opening })
+    }
+}
+
+/// Reads the sums of nodes of the trees, in order; nothing for one that is unknown.
+pub async fn sums(
+    shards: &Arc<ShardDispatcher>,
+    nodes: &[TreeNode],
+) -> Result<Vec<Option<u64>>, RequestError> {
+    let mut sums = vec![None; nodes.len()];
+    for (shard, replica) in (0..).map(ShardId).zip(&shards.replicas) {
+        let own = |node: &TreeNode| shard_of(node.slice.partition, shards.shards()) == shard;
+        let places = nodes.iter().enumerate().filter(|(_, node)| own(node));
+        let (places, nodes): (Vec<usize>, Vec<TreeNode>) = places.unzip();
+        if nodes.is_empty() {
+            continue;
+        }
+        let node = shards.node;
+        let read = replica.send(ReadSums(nodes)).await;
+        let read = read.ok().flatten();
+        let read = read.ok_or(RequestError::Restarted { node })?;
+        for (place, sum) in places.into_iter().zip(read) {
+            sums[place] = sum;
+        }
+    }
+    Ok(sums)
+}

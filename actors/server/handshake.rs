@@ -1,0 +1,186 @@
+//! The handshake of a connection: `Hello`, its check, and the reply.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::BytesMut;
+use cartwheel::admission::{Admission, Door, HandshakeCheck, admission};
+use cartwheel::limits::{CLIENT_FRAME_LEN_MAX, SESSION_REQUESTS_MAX};
+use cartwheel::message::client::RequestError;
+use cartwheel::message::frame::Frame;
+use cartwheel::message::hello::{Hello, Speaker, Welcome};
+use cartwheel::message::{Message, encode};
+use cartwheel::node::{IncarnationId, NodeId};
+use tokio::io::{AsyncWriteExt, ReadHalf, WriteHalf};
+
+use super::client_session::serve_client;
+use super::connection_state::ConnectionState;
+use super::peer_session::serve_peer;
+use super::refusals::{REPLACED_TIMEOUT, bad_frame, last_frame, refuse_with};
+use super::services::Services;
+use crate::runtime::Stream;
+use crate::wire::{FrameReader, ReadError, reply_frame};
+
+/// The timeout for a connection's `Hello`.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+
+type Reader = FrameReader<ReadHalf<Box<dyn Stream>>>;
+
+/// Serves a connection until it ends.
+pub async fn serve(
+    services: Arc<Services>,
+    stream: Box<dyn Stream>,
+    door: Door,
+    state: Arc<ConnectionState>,
+) {
+    let (read, write) = tokio::io::split(stream);
+    let reader = match door {
+        Door::Client => FrameReader::from_client(read, CLIENT_FRAME_LEN_MAX, &services.unfinished),
+        Door::Bridge => FrameReader::from_node(read, CLIENT_FRAME_LEN_MAX),
+    };
+    let handshake = tokio::time::timeout(HANDSHAKE_TIMEOUT, shake_hands(&services, reader, door));
+    let handshake = tokio::select! {
+        biased;
+        () = state.replaced() => return end_replaced(&services, door, write).await,
+        handshake = handshake => handshake,
+    };
+    match handshake {
+        Ok(handshake) => handshake.proceed(services, write, state).await,
+        Err(_) => tracing::debug!("no Hello within {HANDSHAKE_TIMEOUT:?}: connection closed"),
+    }
+}
+
+/// Sends the error of a connection that was replaced before its handshake was over.
+async fn end_replaced(services: &Services, door: Door, mut write: WriteHalf<Box<dyn Stream>>) {
+    let mut bytes = BytesMut::new();
+    last_frame(services.limit_error(door)).encode(&mut bytes);
+    // The connection ends whether or not the client reads this.
+    let _ = tokio::time::timeout(REPLACED_TIMEOUT, write.write_all(&bytes)).await;
+}
+
+/// The result of a handshake, with the frame that replies to `Hello`.
+enum Handshake {
+    Client(Reader, Frame),
+    Peer(Reader, (NodeId, IncarnationId), Frame),
+    Refused(Reader, Frame),
+    /// The connection ended before its first frame.
+    Ended,
+}
+
+async fn shake_hands(services: &Services, mut reader: Reader, door: Door) -> Handshake {
+    let first = match reader.first_frame().await {
+        Ok(first) => first,
+        Err(ReadError::Ended(_)) => return Handshake::Ended,
+        Err(error) => return Handshake::Refused(reader, last_frame(bad_frame(&error))),
+    };
+    let refusal = |error| reply_frame(Hello::KIND, first.call, Err(error));
+    let welcome = |peer| {
+        let welcome = encode(&welcome(services, peer));
+        reply_frame(Hello::KIND, first.call, Ok(welcome))
+    };
+    match check_hello(services, &first, door) {
+        Err(error) => Handshake::Refused(reader, refusal(error)),
+        Ok(Speaker::Client(_)) => Handshake::Client(reader, welcome(None)),
+        Ok(Speaker::Node {
+            node: peer,
+            incarnation,
+            address,
+            state,
+            remembered,
+            ..
+        }) => match check_duplicate(services, peer, incarnation, address).await {
+            Err(error) => Handshake::Refused(reader, refusal(error)),
+            Ok(()) => {
+                services.rebuild.heard(peer, state);
+                // Before it replies to any read of this peer.
+                services.rebuild.check_age(peer, remembered);
+                Handshake::Peer(reader, (peer, incarnation), welcome(Some(peer)))
+            }
+        },
+    }
+}
+
+fn check_hello(services: &Services, first: &Frame, door: Door) -> Result<Speaker, RequestError> {
+    let (ring, gossip) = (services.shards.ring.current(), services.members.current());
+    let check = HandshakeCheck {
+        node: services.identity.node,
+        cluster: services.identity.cluster,
+        layout: ring.layout(),
+        members: gossip.list(),
+        settings: &services.identity.settings,
+    };
+    check.check(first, door)
+}
+
+/// Refuses a peer while another live process with its node id replies at the peer's address.
+async fn check_duplicate(
+    services: &Services,
+    peer: NodeId,
+    incarnation: IncarnationId,
+    address: String,
+) -> Result<(), RequestError> {
+    let Some(link) = services.peers.link(peer) else {
+        return Ok(());
+    };
+    let at_address = link.incarnation();
+    let asked = admission(incarnation, at_address) == Admission::ProbeCurrent;
+    let (true, Some(other)) = (asked, at_address) else {
+        return Ok(());
+    };
+    if link.is_responsive().await {
+        let error = RequestError::DuplicateNode {
+            node: peer,
+            serving: link.address(),
+            refused: address,
+        };
+        tracing::error!(%error, "refused a duplicate node");
+        return Err(error);
+    }
+    link.break_off(other);
+    Ok(())
+}
+
+/// The reply to a client, or to a peer.
+fn welcome(services: &Services, peer: Option<NodeId>) -> Welcome {
+    let identity = &services.identity;
+    Welcome {
+        cluster: identity.cluster.0.to_be_bytes().to_vec(),
+        node: identity.node,
+        store: identity.store,
+        incarnation: identity.incarnation,
+        credits: SESSION_REQUESTS_MAX,
+        frame_limit: CLIENT_FRAME_LEN_MAX,
+        time_ms: services.cluster_clock.now().0,
+        state: services.rebuild.state(),
+        remembered: peer.and_then(|peer| services.rebuild.remembered(peer)),
+    }
+}
+
+impl Handshake {
+    async fn proceed(
+        self,
+        services: Arc<Services>,
+        mut write: WriteHalf<Box<dyn Stream>>,
+        state: Arc<ConnectionState>,
+    ) {
+        match self {
+            Self::Ended => {}
+            Self::Refused(mut reader, refusal) => tokio::select! {
+                biased;
+                () = state.replaced() => {}
+                () = refuse_with(&services, &refusal, &mut reader, write) => {}
+            },
+            Self::Client(reader, welcome) => {
+                serve_client(services, reader, write, state, &welcome).await;
+            }
+            Self::Peer(reader, peer, welcome) => {
+                state.set_peer();
+                let mut bytes = BytesMut::new();
+                welcome.encode(&mut bytes);
+                if write.write_all(&bytes).await.is_ok() {
+                    serve_peer(services, peer, reader, write).await;
+                }
+            }
+        }
+    }
+}

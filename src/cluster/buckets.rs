@@ -1,0 +1,200 @@
+//! The creation of a bucket: a layout with one bucket more, and everything else as it is (decision 53).
+
+use std::collections::BTreeSet;
+
+use crate::bucket::Bucket;
+use crate::entropy::Entropy;
+use crate::key::BucketId;
+use crate::layout::Epoch;
+use crate::limits::BUCKETS_MAX;
+use crate::message::client::RequestError;
+use crate::node::NodeId;
+use crate::ring::Ring;
+
+/// What the creation of a bucket needs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum NewBucket {
+    /// Nothing: the bucket exists.
+    Exists(Bucket),
+    /// The agreement on this layout.
+    Next(Epoch),
+}
+
+impl Ring {
+    /// The layout with a new bucket, whose id is minted here.
+    pub fn with_bucket(
+        &self,
+        mut bucket: Bucket,
+        entropy: &mut dyn Entropy,
+    ) -> Result<NewBucket, RequestError> {
+        if let Ok(known) = self.bucket(&bucket.name) {
+            return match known.is_policy_of(&bucket) {
+                true => Ok(NewBucket::Exists(Bucket::clone(known))),
+                false => Err(RequestError::BucketExists { name: bucket.name }),
+            };
+        }
+        let epoch = &self.layout.state().epoch;
+        let bad = |cause| RequestError::BadBucket { cause };
+        let checked = bucket.check(epoch.members.len());
+        checked.map_err(|error| bad(error.to_string()))?;
+        if self.buckets().count() >= BUCKETS_MAX {
+            return Err(bad(format!("limit of {BUCKETS_MAX} buckets reached")));
+        }
+        bucket.id = self.fresh_id(entropy);
+        let mut next = epoch.clone();
+        next.after = epoch.turn();
+        next.buckets.push(bucket);
+        Ok(NewBucket::Next(next))
+    }
+
+    /// Checks that a majority of the members has saved this layout. Every node that asks a majority for a bucket then hears
+    /// of those that are in it. One that has not heard of an open change asks the members before it.
+    pub fn check_saved(&self, saved: &BTreeSet<NodeId>) -> Result<(), RequestError> {
+        let state = self.layout.state();
+        let former = state.former.iter();
+        // Lost members are not waited for.
+        let former = former.filter(|former| former.lineage == state.epoch.lineage);
+        let mut epochs = former.chain([&state.epoch]);
+        epochs.try_for_each(|epoch| has_majority(epoch, saved))
+    }
+
+    fn fresh_id(&self, entropy: &mut dyn Entropy) -> BucketId {
+        loop {
+            let id = BucketId((entropy.next_u64() >> 32) as u32);
+            if self.bucket_of(id).is_none() {
+                return id;
+            }
+        }
+    }
+}
+
+fn has_majority(epoch: &Epoch, saved: &BTreeSet<NodeId>) -> Result<(), RequestError> {
+    let members = epoch.members.len();
+    let have_saved = epoch.members.iter();
+    let have_saved = have_saved.filter(|member| saved.contains(&member.node));
+    let (required, have_saved) = (members / 2 + 1, have_saved.count());
+    if have_saved >= required {
+        return Ok(());
+    }
+    let [required, acknowledged, failed] = [required, have_saved, members - have_saved]
+        .map(|count| u8::try_from(count).unwrap_or(u8::MAX));
+    Err(RequestError::QuorumUnreachable {
+        required,
+        acknowledged,
+        failed,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::layout::{Layout, LayoutState, Member, Phase};
+
+    struct Always(u64);
+
+    impl Entropy for Always {
+        fn next_u64(&mut self) -> u64 {
+            self.0 += 1 << 32;
+            self.0
+        }
+    }
+
+    fn ring(members: u64) -> Ring {
+        let member = |node| Member {
+            node: NodeId(node),
+            client: String::new(),
+            bridge: String::new(),
+        };
+        let layout = Layout::first((1..=members).map(member).collect(), 3);
+        Ring::new(Arc::new(layout), [Bucket::default_bucket(3)])
+    }
+
+    fn carts(n: u8) -> Bucket {
+        Bucket {
+            name: "carts".to_owned(),
+            ..Bucket::default_bucket(n)
+        }
+    }
+
+    fn created(ring: &Ring, bucket: Bucket) -> Ring {
+        match ring.with_bucket(bucket, &mut Always(0)) {
+            Ok(NewBucket::Next(epoch)) => {
+                ring.with_layout(Layout::new(ring.layout.state().next(epoch)))
+            }
+            other => panic!("{other:?}"),
+        }
+    }
+
+    #[test]
+    fn a_name_has_one_bucket() {
+        let ring = created(&ring(3), carts(3));
+        let known = Bucket::clone(ring.bucket("carts").unwrap());
+        assert_ne!(known.id, BucketId(0), "that of the default bucket");
+        let again = ring.with_bucket(carts(3), &mut Always(7));
+        assert_eq!(again, Ok(NewBucket::Exists(known)));
+        let other = Bucket {
+            r: 1.into(),
+            ..carts(3)
+        };
+        let name = other.name.clone();
+        let other = ring.with_bucket(other, &mut Always(7));
+        assert_eq!(other, Err(RequestError::BucketExists { name }));
+    }
+
+    #[test]
+    fn a_bucket_needs_no_more_members_than_there_are() {
+        let refused = ring(4).with_bucket(carts(5), &mut Always(0));
+        assert!(matches!(refused, Err(RequestError::BadBucket { .. })));
+        assert!(ring(5).with_bucket(carts(5), &mut Always(0)).is_ok());
+    }
+
+    #[test]
+    fn layouts_follow_each_other_and_move_nothing() {
+        let first = ring(3);
+        let second = created(&first, carts(3));
+        let (before, after) = (first.layout.state(), second.layout.state());
+        assert!(
+            after.epoch.after == before.epoch.turn() && after.epoch.turn() > before.epoch.turn()
+        );
+        assert_eq!(after.view(), before.view());
+    }
+    #[test]
+    fn a_majority_of_the_members_before_and_after_an_open_change_has_to_know_a_bucket() {
+        let (former, epoch) = (ring(3), ring(5));
+        let state = |ring: &Ring| ring.layout.state().clone();
+        let open = LayoutState {
+            phase: Phase::Copying,
+            former: Some(state(&former).epoch),
+            ..state(&epoch)
+        };
+        let open = epoch.with_layout(Layout::new(open));
+        let check = |ring: &Ring, saved: &[u64]| {
+            let saved = saved.iter().copied().map(NodeId);
+            ring.check_saved(&saved.collect()).is_ok()
+        };
+        assert!(check(&epoch, &[1, 4, 5]) && !check(&epoch, &[1, 4]));
+        assert!(!check(&open, &[1, 4, 5]), "2 and 3 may ask each other");
+        assert!(!check(&open, &[1, 2]));
+        assert!(check(&open, &[1, 2, 4]));
+    }
+    /// Parts of a cluster that went on without each other may both have created one.
+    #[test]
+    fn a_node_drops_a_bucket_that_a_new_lineage_does_not_have() {
+        let first = ring(3);
+        let state = first.layout.state();
+        let layout = |id| {
+            let mut epoch = state.epoch.clone();
+            let id = BucketId(id);
+            epoch.buckets.push(Bucket { id, ..carts(3) });
+            Layout::new(state.next(epoch))
+        };
+        let own = first.with_layout(layout(1));
+        let other = own.with_layout(layout(2));
+        assert_eq!(other.bucket("carts").unwrap().id, BucketId(2));
+        assert_eq!(other.bucket_of(BucketId(1)), None);
+        let none = own.with_layout(Layout::new(state.clone()));
+        assert!(none.bucket("carts").is_err() && none.bucket("default").is_ok());
+    }
+}

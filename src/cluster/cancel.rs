@@ -1,0 +1,245 @@
+//! The cancellation of an open change of the layout (decision 70).
+//!
+//! ```text
+//!   copying ── a majority of the old members confirm ──► reading new: too late
+//!           └─ half of them cancel ────────────────────► the next epoch, with the old owners
+//! ```
+//!
+//! Each old member casts one durable vote on a change, so at most one of the two happens. Until then the old owners
+//! have every acknowledged write, and serve all reads.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::Move;
+use crate::layout::{Epoch, EpochRecord, FormerMember, LayoutState, MemberEvent, Phase, View};
+use crate::limits::EPOCHS_KEPT_MAX;
+use crate::membership::{Member, MemberList, MemberState};
+use crate::message::client::RequestError;
+use crate::message::{DecodeError, Kind, decode, encode};
+use crate::node::NodeId;
+use crate::ring::Ring;
+
+/// The vote of a node on the newest change that it has voted on.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ChangeVote {
+    /// The epoch that the change leads to.
+    pub epoch: u64,
+    /// Whether the node cancels the change; else it confirms it.
+    pub cancels: bool,
+}
+
+impl ChangeVote {
+    /// Its key in the family of node metadata.
+    pub const KEY: &'static [u8] = b"change-vote";
+
+    /// The stored form.
+    pub fn to_bytes(&self) -> Bytes {
+        encode(self)
+    }
+
+    /// Reads a stored form.
+    pub fn parse(bytes: &Bytes) -> Result<Self, DecodeError> {
+        decode(Kind(0), bytes)
+    }
+
+    /// Whether a node with this vote and view may cast the wanted one. It may repeat its vote.
+    pub fn allows(self, wanted: Self, own: View) -> bool {
+        let (epoch, phase) = (wanted.epoch, Phase::Copying);
+        self == wanted || self.epoch < epoch && own <= View { epoch, phase }
+    }
+
+    /// Whether a node with this vote must refuse the new buckets of a layout: the epoch that cancels it may lack them,
+    /// and their creation needs a majority of the old members.
+    pub fn refuses_buckets_of(self, other: &LayoutState, own: &LayoutState) -> bool {
+        let is_cancelled = self.cancels && self.epoch == other.epoch.number;
+        let has_more = other.epoch.buckets.len() > own.epoch.buckets.len();
+        is_cancelled && other.phase <= Phase::Copying && has_more
+    }
+}
+
+/// Why a change can't be cancelled.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum CancelError {
+    /// The newest change is settled.
+    #[error("epoch {epoch} is settled, so there is no change to cancel: {WAY_ON}")]
+    Settled {
+        /// The current epoch.
+        epoch: u64,
+    },
+    /// Reads may have turned to the new owners.
+    #[error(
+        "the new owners of epoch {epoch} have copied their data, so it is too late to cancel: let the change settle, then {WAY_ON}"
+    )]
+    TooLate {
+        /// The epoch of the change.
+        epoch: u64,
+    },
+    /// The commit has given up a majority of the members, or all owners of some keys.
+    #[error(
+        "epoch {epoch} has given up lost members that the layout before it needs, so it can't be cancelled: start or remove the nodes that it waits for"
+    )]
+    Irreversible {
+        /// The epoch of the change.
+        epoch: u64,
+    },
+    /// The votes of members that don't reply decide.
+    #[error(
+        "{cancelled} of the {voters} old members have cancelled, half of them must, and {silent} did not reply: start these or give them up with `cluster remove`, then cancel again"
+    )]
+    TooFew {
+        /// The members that have voted to cancel.
+        cancelled: usize,
+        /// Those without a reply.
+        silent: usize,
+        /// The old members that are not removed.
+        voters: usize,
+    },
+}
+
+const WAY_ON: &str = "`cluster join` the nodes that are to own the data, `cluster remove` those that are lost, and `cluster commit`, with `--without` if most members are lost";
+
+impl From<CancelError> for RequestError {
+    fn from(error: CancelError) -> Self {
+        let cause = error.to_string();
+        Self::LayoutRefused { cause }
+    }
+}
+
+impl Ring {
+    /// The members before the open change that are not lost.
+    pub fn change_voters(&self, is_lost: impl Fn(NodeId) -> bool) -> BTreeSet<NodeId> {
+        let former = self.layout.state().former.iter();
+        let members = former.flat_map(|former| &former.members);
+        let nodes = members.map(|member| member.node);
+        nodes
+            .filter(|node| !is_lost(*node) && !self.layout.lost().contains(node))
+            .collect()
+    }
+
+    /// Whether the old owners of the open change have every acknowledged write, and a layout to go back to.
+    pub(super) fn is_reversible(&self) -> bool {
+        let (state, lost) = (self.layout.state(), self.layout.lost());
+        let is_same_lineage = state
+            .former
+            .as_ref()
+            .is_some_and(|former| former.lineage == state.epoch.lineage);
+        let has_old_owners = |moved: Move| moved.from.iter().any(|node| !lost.contains(node));
+        is_same_lineage && (lost.is_empty() || self.moves().all(has_old_owners))
+    }
+
+    /// Checks that this node knows of an open change that may still be cancelled.
+    pub fn check_cancellable(&self) -> Result<(), CancelError> {
+        let View { epoch, phase } = self.layout.view();
+        match phase {
+            Phase::Settled => Err(CancelError::Settled { epoch }),
+            Phase::ReadingNew | Phase::Closing => Err(CancelError::TooLate { epoch }),
+            _ if !self.is_reversible() => Err(CancelError::Irreversible { epoch }),
+            Phase::Announced | Phase::WritingBoth | Phase::Copying => Ok(()),
+        }
+    }
+
+    /// The layout that cancels the open change, if the votes suffice. `cancelled` has the layout of each voter that has
+    /// cancelled, `confirmed` counts those that refused to.
+    pub fn cancelled(
+        &self,
+        cancelled: &[LayoutState],
+        confirmed: usize,
+        voters: usize,
+    ) -> Result<LayoutState, CancelError> {
+        let (state, epoch) = (self.layout.state(), self.layout.view().epoch);
+        let former = state
+            .former
+            .as_ref()
+            .ok_or(CancelError::Settled { epoch })?;
+        if voters == 0 || 2 * confirmed > voters {
+            return Err(CancelError::TooLate { epoch });
+        }
+        if 2 * cancelled.len() < voters {
+            let (cancelled, silent) = (cancelled.len(), voters - cancelled.len() - confirmed);
+            return Err(CancelError::TooFew {
+                cancelled,
+                silent,
+                voters,
+            });
+        }
+        // One of them has each bucket that was created meanwhile.
+        let known = cancelled.iter().map(|state| &state.epoch);
+        let known = known.filter(|known| known.number == epoch);
+        let newest = known.fold(&state.epoch, |newest, known| {
+            if known.turn() > newest.turn() {
+                known
+            } else {
+                newest
+            }
+        });
+        Ok(LayoutState {
+            epoch: back_to(former, newest),
+            phase: Phase::Settled,
+            former: None,
+        })
+    }
+
+    /// The entries of the member list that drop what was staged for a change that is cancelled now. Nodes that were to
+    /// join keep running.
+    pub fn unstaged(&self, list: &MemberList) -> Vec<Member> {
+        let mut members = self.cleared(list);
+        for member in &mut members {
+            let was_active = list.active().any(|active| active.node == member.node);
+            if was_active && member.command.state == MemberState::Leaving {
+                member.command.state = MemberState::Joining;
+            }
+        }
+        members
+    }
+}
+
+/// Depends on neither node nor time, so that two operators who cancel at once get the same epoch.
+fn back_to(former: &Epoch, open: &Epoch) -> Epoch {
+    let number = open.number + 1;
+    let is_member = |node| former.members.iter().any(|member| member.node == node);
+    // The new owners may have writes that were acknowledged with their help.
+    let new = open.members.iter().map(|member| member.node);
+    let new = new.map(|node| FormerMember {
+        node,
+        since: number,
+    });
+    let departed = open.departed.iter().copied().chain(new);
+    let mut history = open.history.clone();
+    let commit = history.last().cloned();
+    history.extend(commit.map(|commit| EpochRecord {
+        epoch: number,
+        moved: 0,
+        events: vec![MemberEvent::Cancelled { epoch: open.number }],
+        ..commit
+    }));
+    history.drain(..history.len().saturating_sub(EPOCHS_KEPT_MAX));
+    Epoch {
+        number,
+        after: open.turn(),
+        lineage: open.lineage.clone(),
+        departed: departed.filter(|former| !is_member(former.node)).collect(),
+        history,
+        buckets: open.buckets.clone(),
+        ..former.clone()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_votes_once_on_a_change_and_not_after_reads_have_turned() {
+        let vote = |epoch, cancels| ChangeVote { epoch, cancels };
+        let view = |phase| View { epoch: 2, phase };
+        let copying = view(Phase::Copying);
+        assert!(vote(1, false).allows(vote(2, true), copying));
+        assert!(vote(2, true).allows(vote(2, true), copying));
+        assert!(!vote(2, false).allows(vote(2, true), copying));
+        assert!(!vote(2, true).allows(vote(2, false), copying));
+        assert!(!vote(1, false).allows(vote(2, true), view(Phase::ReadingNew)));
+    }
+}

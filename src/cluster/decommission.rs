@@ -1,0 +1,180 @@
+//! Nodes that have left, and may still have records that nobody else has: such as a write that one of them has
+//! acknowledged alone while it was cut off.
+//!
+//! Deletes are not forgotten without them, and origins not closed, until each has handed its records on.
+
+use std::collections::BTreeSet;
+
+use crate::layout::{FormerMember, Member, Phase};
+use crate::membership::{MemberList, MemberState, MemberVersions};
+use crate::node::NodeId;
+use crate::ring::Ring;
+
+impl Ring {
+    /// The nodes that have left and may still have records.
+    pub fn departed<'a>(&'a self, list: &'a MemberList) -> impl Iterator<Item = &'a FormerMember> {
+        let departed = self.layout.state().epoch.departed.iter();
+        departed.filter(|former| may_have_records(former, list))
+    }
+
+    /// Whether a node has data, or may have some that it has not handed on.
+    pub fn may_have_data(&self, node: NodeId, list: &MemberList) -> bool {
+        let mut departed = self.departed(list);
+        self.layout.member(node).is_some() || departed.any(|former| former.node == node)
+    }
+
+    /// Whether a node was told to leave, owns nothing, and has handed on all that it had.
+    pub fn has_left(&self, node: NodeId, list: &MemberList) -> bool {
+        let state = list.get(node).map(|member| member.command.state);
+        state == Some(MemberState::Leaving) && !self.may_have_data(node, list)
+    }
+
+    /// Whether a node was told to leave, and has reported that it has no record in the newest epoch.
+    pub fn is_drained(&self, node: NodeId, list: &MemberList) -> bool {
+        let view = self.layout.view();
+        let leaving = list
+            .get(node)
+            .filter(|own| own.command.state == MemberState::Leaving);
+        let published = leaving.and_then(|own| own.published.as_ref());
+        let is_empty = published.is_some_and(|own| own.profile.progress.handed_on >= view.epoch);
+        is_empty && view.phase == Phase::Settled && self.layout.member(node).is_none()
+    }
+
+    /// Whether a node may end for good: it is drained, and a majority of the members have the same entry of it, by their
+    /// digests. So they have its report, without which no delete would be forgotten again, and no command to join.
+    pub fn may_end(
+        &self,
+        node: NodeId,
+        list: &MemberList,
+        digests: &[Vec<MemberVersions>],
+    ) -> bool {
+        let is_same = |known: &&MemberVersions| list.get(node).is_some_and(|own| known.are_of(own));
+        let informed = digests.iter().flatten().filter(is_same).count();
+        self.is_drained(node, list) && 2 * informed > self.layout.members().len()
+    }
+
+    /// Those of the next epoch, which has these members and this number.
+    pub(super) fn next_departed(
+        &self,
+        next: &[Member],
+        list: &MemberList,
+        since: u64,
+    ) -> Vec<FormerMember> {
+        let epoch = &self.layout.state().epoch;
+        let leaving = epoch.members.iter().map(|member| member.node);
+        let leaving = leaving.map(|node| FormerMember { node, since });
+        let staying: BTreeSet<NodeId> = next.iter().map(|member| member.node).collect();
+        let departed = self.departed(list).copied().chain(leaving);
+        let departed = departed.filter(|former| !staying.contains(&former.node));
+        departed
+            .filter(|former| !list.is_lost(former.node))
+            .collect()
+    }
+}
+
+/// Whether a node has neither reported that nothing is left, nor was declared lost.
+fn may_have_records(former: &FormerMember, list: &MemberList) -> bool {
+    let member = list.get(former.node);
+    let published = member.and_then(|member| member.published.as_ref());
+    let handed_on = published.map_or(0, |own| own.profile.progress.handed_on);
+    handed_on < former.since && !list.is_lost(former.node)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::bucket::Bucket;
+    use crate::cluster::Progress;
+    use crate::layout::{Layout, LayoutState, Phase};
+    use crate::membership::{self, Life, MemberState, Profile, ProfileVersion, PublishedProfile};
+    use crate::node::IncarnationId;
+
+    const LEAVING: NodeId = NodeId(4);
+
+    fn member(node: u64) -> Member {
+        Member {
+            node: NodeId(node),
+            client: String::new(),
+            bridge: String::new(),
+        }
+    }
+
+    /// Four members, of which the last one has this state, and has reported so much.
+    fn list(state: MemberState, handed_on: u64) -> MemberList {
+        let mut list = MemberList::default();
+        for node in 1..=3 {
+            list.merge(membership::Member::new(NodeId(node), MemberState::Active));
+        }
+        let progress = Progress {
+            handed_on,
+            ..Progress::default()
+        };
+        let (life, change) = (Life::first(IncarnationId(1)), handed_on as u32);
+        list.merge(membership::Member {
+            published: Some(PublishedProfile {
+                version: ProfileVersion { life, change },
+                profile: Profile {
+                    progress,
+                    capacity: 1,
+                    ..Profile::default()
+                },
+            }),
+            ..membership::Member::new(LEAVING, state)
+        });
+        list
+    }
+
+    /// The ring after a change to the active members.
+    fn after(ring: &Ring, list: &MemberList) -> Ring {
+        let epoch = ring.plan(list).expect("three members are enough");
+        ring.with_layout(Layout::new(LayoutState {
+            epoch,
+            phase: Phase::Settled,
+            former: None,
+        }))
+    }
+
+    #[test]
+    fn a_node_that_has_left_counts_until_it_has_handed_everything_on() {
+        let first = Layout::first((1..=4).map(member).collect(), 0);
+        let first = Ring::new(Arc::new(first), [Bucket::default_bucket(3)]);
+        let leaving = |handed_on| list(MemberState::Leaving, handed_on);
+        let second = after(&first, &leaving(1));
+        let departed = |list: &MemberList| second.departed(list).copied().collect::<Vec<_>>();
+        let (node, since) = (LEAVING, 2);
+        assert_eq!(departed(&leaving(1)), [FormerMember { node, since }]);
+        assert_eq!(departed(&leaving(2)), []);
+        assert_eq!(departed(&list(MemberState::Removed, 0)), [], "it is lost");
+        assert!(second.may_have_data(LEAVING, &leaving(1)));
+        assert!(!second.may_have_data(LEAVING, &leaving(2)));
+        let third = after(&second, &list(MemberState::Active, 1));
+        assert_eq!(third.layout.state().epoch.departed, [], "it is back");
+    }
+
+    fn digest(list: &MemberList) -> Vec<MemberVersions> {
+        let versions = list.iter().map(|member| MemberVersions {
+            node: member.node,
+            command: member.command.clone(),
+            profile: member.published.as_ref().map(|own| own.version),
+            beat: None,
+        });
+        versions.collect()
+    }
+
+    #[test]
+    fn a_node_ends_once_most_members_know_that_it_is_drained() {
+        let first = Layout::first((1..=4).map(member).collect(), 0);
+        let first = Ring::new(Arc::new(first), [Bucket::default_bucket(3)]);
+        let [full, drained] = [1, 2].map(|handed_on| list(MemberState::Leaving, handed_on));
+        let (second, recalled) = (after(&first, &full), list(MemberState::Active, 2));
+        let may_end = |own, known: [_; 2]| second.may_end(LEAVING, own, &known.map(digest));
+        assert!(may_end(&drained, [&drained, &drained]));
+        assert!(!may_end(&full, [&full, &full]));
+        assert!(!may_end(&drained, [&drained, &full]));
+        assert!(!may_end(&drained, [&drained, &recalled]));
+        assert!(!may_end(&recalled, [&recalled, &recalled]));
+        assert!(!first.is_drained(LEAVING, &drained), "nothing is committed");
+    }
+}

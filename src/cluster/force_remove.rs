@@ -1,0 +1,277 @@
+//! The layout with which the members go on that are left when a majority is lost for good (decision 52).
+
+use super::{PlanError, StageError};
+use crate::layout::Epoch;
+use crate::layout::claim::ClaimError;
+use crate::layout::paxos::Voters;
+use crate::membership::MemberList;
+use crate::node::NodeId;
+use crate::ring::Ring;
+
+/// Why the cluster does not go on without some members.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum SurvivorsError {
+    /// Nothing is lost with the node.
+    #[error("{node} is no member of the layout: name members only")]
+    NoMember {
+        /// The node.
+        node: NodeId,
+    },
+    /// The others can't decide without members that are down as well.
+    #[error(
+        "{} did not reply either, and the others can't decide without them: {up} of {members} members are up. Name all that are lost for good, and start the others first",
+        names(.down)
+    )]
+    OthersDown {
+        /// The members that don't reply and are not named.
+        down: Vec<NodeId>,
+        /// Those that reply.
+        up: usize,
+        /// All members.
+        members: usize,
+    },
+    /// The others can decide as ever, and keep to one layout whatever happens.
+    #[error(
+        "the other {left} of {members} members are a majority: give the lost ones up with `cluster remove`, and commit without naming them"
+    )]
+    MajorityLeft {
+        /// The members that are not named.
+        left: usize,
+        /// All members.
+        members: usize,
+    },
+    /// Nobody would be left.
+    #[error(
+        "no member would be left: name only those that are lost, or `cluster join` the nodes that are to take their place"
+    )]
+    NobodyLeft,
+    /// This node or others are in the middle of a change.
+    #[error(transparent)]
+    Plan(#[from] PlanError),
+    /// The node does not know the newest layout.
+    #[error(transparent)]
+    Outdated(#[from] StageError),
+    /// The others can't share the partitions.
+    #[error(transparent)]
+    Claim(#[from] ClaimError),
+}
+
+impl Ring {
+    /// The first epoch of a new lineage, without these members. Its buckets may have fewer owners than before. Other
+    /// members may be down as well.
+    pub fn plan_without(
+        &self,
+        list: &MemberList,
+        (lost, down): (&[NodeId], &[NodeId]),
+        lineage: u64,
+    ) -> Result<Epoch, SurvivorsError> {
+        let mut list = list.clone();
+        list.give_up(lost.iter().copied());
+        self.check_lost(lost, down, &list)?;
+        self.check_is_newest(&list)?;
+        self.check_settled()?;
+        // Members that were removed before don't vote either.
+        let members = self.layout.members().iter().map(|member| member.node);
+        let lost: Vec<NodeId> = members.filter(|node| list.is_lost(*node)).collect();
+        let lineage = self.layout.lineage().without(&lost, lineage);
+        Ok(self.successor(&list, lineage)?)
+    }
+
+    fn check_lost(
+        &self,
+        lost: &[NodeId],
+        down: &[NodeId],
+        list: &MemberList,
+    ) -> Result<(), SurvivorsError> {
+        let members = self.layout.members();
+        let is_member = |node: &NodeId| self.layout.member(*node).is_some();
+        if let Some(node) = lost.iter().find(|node| !is_member(node)) {
+            return Err(SurvivorsError::NoMember { node: *node });
+        }
+        let left = members.iter().filter(|own| !list.is_lost(own.node));
+        let (left, members) = (left.count(), members.len());
+        let up = left.saturating_sub(down.len());
+        match left {
+            0 if list.active().next().is_none() => Err(SurvivorsError::NobodyLeft),
+            0 => Ok(()),
+            // All that are left have to agree, or a majority of all: neither can.
+            _ if !down.is_empty() && up <= members / 2 => {
+                let down = down.to_vec();
+                Err(SurvivorsError::OthersDown { down, up, members })
+            }
+            left if left > members / 2 => Err(SurvivorsError::MajorityLeft { left, members }),
+            _ => Ok(()),
+        }
+    }
+
+    /// The members that decide on the next epoch. Where it begins a lineage, all that it has not lost have to agree;
+    /// where it has lost all, all its own members.
+    pub fn voters(&self, next: &Epoch, list: &MemberList) -> Voters {
+        let members = self.layout.state().epoch.members.iter();
+        let nodes = members.map(|member| member.node);
+        if self.begins_a_lineage(next) {
+            let mut nodes: Vec<NodeId> =
+                nodes.filter(|node| !next.lineage.has_lost(*node)).collect();
+            if nodes.is_empty() {
+                nodes.extend(next.members.iter().map(|member| member.node));
+            }
+            return Voters::all(nodes);
+        }
+        let nodes: Vec<NodeId> = nodes.collect();
+        let lost = nodes.iter().filter(|node| list.is_lost(**node));
+        let lost = lost.copied().collect();
+        Voters::majority(nodes, lost)
+    }
+
+    /// Whether a node may propose the next epoch: only a voter knows whether all were asked again.
+    pub fn may_propose(&self, node: NodeId, next: &Epoch) -> bool {
+        let mut members = self.layout.state().epoch.members.iter();
+        let is_none_left = members.all(|member| next.lineage.has_lost(member.node));
+        self.is_in_epoch(node)
+            || is_none_left && next.members.iter().any(|member| member.node == node)
+    }
+
+    fn begins_a_lineage(&self, next: &Epoch) -> bool {
+        next.lineage != *self.layout.lineage()
+    }
+}
+
+fn names(nodes: &[NodeId]) -> String {
+    let names: Vec<String> = nodes.iter().map(NodeId::to_string).collect();
+    names.join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::bucket::Bucket;
+    use crate::layout::paxos::Value;
+    use crate::layout::{Layout, LayoutState, Member, Phase};
+    use crate::limits::EPOCHS_PER_LINEAGE;
+    use crate::membership::{self, MemberState};
+
+    fn ring(members: u64) -> Ring {
+        let member = |node| Member {
+            node: NodeId(node),
+            client: String::new(),
+            bridge: String::new(),
+        };
+        let layout = Layout::first((1..=members).map(member).collect(), 3);
+        Ring::new(Arc::new(layout), [Bucket::default_bucket(3)])
+    }
+
+    fn list(members: u64) -> MemberList {
+        let mut list = MemberList::default();
+        for node in (1..=members).map(NodeId) {
+            list.merge(membership::Member::new(node, MemberState::Active));
+        }
+        list
+    }
+
+    fn plan(members: u64, lost: &[u64]) -> Result<Epoch, SurvivorsError> {
+        let lost: Vec<NodeId> = lost.iter().copied().map(NodeId).collect();
+        ring(members).plan_without(&list(members), (&lost, &[]), 7)
+    }
+
+    #[test]
+    fn a_minority_goes_on_without_the_others() {
+        for (members, lost) in [(2, &[2][..]), (4, &[1, 2]), (5, &[1, 4, 5])] {
+            let next = plan(members, lost).unwrap();
+            assert_eq!(next.members.len(), members as usize - lost.len());
+            assert!(next.members.iter().all(|own| !lost.contains(&own.node.0)));
+            assert_eq!((next.number, next.after.epoch), (2 + EPOCHS_PER_LINEAGE, 1));
+            let voters = ring(members).voters(&next, &list(members));
+            let left = next.members.iter().map(|own| own.node);
+            assert_eq!(voters, Voters::all(left.collect()));
+        }
+    }
+
+    #[test]
+    fn a_plan_says_how_many_partitions_have_no_copy_left() {
+        let lost = |nodes| ring(5).describe_plan(&plan(5, nodes).unwrap()).lost;
+        assert_eq!(lost(&[1, 4, 5]), 1, "of eight");
+        assert_eq!(lost(&[2, 4, 5]), 0);
+    }
+
+    #[test]
+    fn a_majority_needs_no_new_lineage() {
+        let (left, members) = (3, 5);
+        let error = SurvivorsError::MajorityLeft { left, members };
+        assert_eq!(plan(5, &[4, 5]), Err(error));
+        assert_eq!(plan(2, &[1, 2]), Err(SurvivorsError::NobodyLeft));
+        let node = NodeId(9);
+        assert_eq!(plan(2, &[2, 9]), Err(SurvivorsError::NoMember { node }));
+    }
+
+    /// Else the operator is told to remove the named one, which then needs a majority that is not there.
+    #[test]
+    fn other_members_that_are_down_have_to_be_named_too() {
+        let plan = |lost: &[u64], down: &[u64]| {
+            let [lost, down] = [lost, down].map(|nodes| {
+                let nodes = nodes.iter().copied().map(NodeId);
+                nodes.collect::<Vec<_>>()
+            });
+            ring(5).plan_without(&list(5), (&lost, &down), 7)
+        };
+        let others_down = |down: &[u64]| {
+            let down = down.iter().copied().map(NodeId).collect();
+            let (up, members) = (2, 5);
+            Err(SurvivorsError::OthersDown { down, up, members })
+        };
+        assert_eq!(plan(&[3], &[4, 5]), others_down(&[4, 5]));
+        assert_eq!(plan(&[3, 4], &[5]), others_down(&[5]));
+        assert!(plan(&[3, 4, 5], &[]).is_ok());
+        let (left, members) = (4, 5);
+        let enough = SurvivorsError::MajorityLeft { left, members };
+        assert_eq!(plan(&[4], &[5]), Err(enough));
+        let text = others_down(&[4, 5]).unwrap_err().to_string();
+        assert!(
+            text.contains("node-4, node-5") && text.contains("2 of 5 members are up"),
+            "{text}"
+        );
+    }
+
+    #[test]
+    fn members_that_were_removed_are_not_left() {
+        let mut list = list(5);
+        list.merge(membership::Member::new(NodeId(5), MemberState::Removed));
+        let lost = [3, 4].map(NodeId);
+        let next = ring(5).plan_without(&list, (&lost, &[]), 7).unwrap();
+        assert!(next.lineage.has_lost(NodeId(5)));
+        assert_eq!(ring(5).voters(&next, &list).nodes, [1, 2].map(NodeId));
+    }
+
+    /// The lost members may have agreed on an ordinary one. And a commit without lost members that has failed must not
+    /// end these members days later, with the next bucket.
+    #[test]
+    fn neither_ordinary_layouts_nor_those_that_begin_a_lineage_adopt_the_other_kind() {
+        let [one, other] = [[3, 4], [2, 4]].map(|lost| plan(4, &lost).unwrap());
+        let ordinary = Epoch {
+            number: 2,
+            ..Epoch::first(Vec::new(), 3)
+        };
+        assert!(!one.must_adopt(&ordinary) && !ordinary.must_adopt(&one));
+        assert!(!one.replaces(&ordinary) && !ordinary.replaces(&one));
+        assert!(one.must_adopt(&other), "node 2 may follow it already");
+        let again = ring(4).plan_without(&list(4), (&[3, 4].map(NodeId), &[]), 8);
+        assert!(!again.unwrap().must_adopt(&one), "its members vote again");
+    }
+
+    #[test]
+    fn those_that_are_left_follow_no_layout_of_the_lost_ones() {
+        let first = ring(4);
+        let state = |epoch| LayoutState {
+            epoch,
+            phase: Phase::Settled,
+            former: None,
+        };
+        let [one, other] = [[3, 4], [1, 2]].map(|lost| state(plan(4, &lost).unwrap()));
+        let first = first.layout.state().clone();
+        let own = NodeId(1);
+        assert!(first.leads_to(&one, own) && !one.leads_to(&other, own));
+        assert!(!first.leads_to(&one, NodeId(3)), "it is lost there");
+        assert!(!one.leads_to(&first, own));
+    }
+}

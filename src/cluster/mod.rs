@@ -1,0 +1,24 @@
+//! Cluster administration: the commands of operators, and the phases of a layout change (REPLICATION.md, section 9).
+
+mod buckets;
+mod cancel;
+mod decommission;
+mod force_remove;
+mod phases;
+mod plan;
+mod progress;
+mod readiness;
+mod removal;
+mod removal_checker;
+mod stage;
+mod warnings;
+
+pub use buckets::NewBucket;
+pub use cancel::{CancelError, ChangeVote};
+pub use force_remove::SurvivorsError;
+pub use phases::{Move, Reports};
+pub use plan::PlanError;
+pub use progress::Progress;
+pub use readiness::{ReadinessError, check_readiness};
+pub use removal::RemovalError;
+pub use stage::StageError;

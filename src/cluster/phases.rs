@@ -1,0 +1,392 @@
+//! The progress of a change of the layout: which phase is next, and when (REPLICATION.md, section 9).
+//!
+//! Every node decides alone, by what all have published. Phases only follow each other, so nodes that know more are
+//! merely further on.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::Progress;
+use crate::failpoints::{self, PlantedBug};
+use crate::layout::{Lineage, Phase, View};
+use crate::membership::{Gossip, PHI_DOWN};
+use crate::node::NodeId;
+use crate::ring::Ring;
+use crate::store::SliceId;
+use crate::time::Moment;
+
+/// What a node knows of the others.
+#[derive(Clone, Debug, Default)]
+pub struct Reports {
+    /// What each has published.
+    pub progress: BTreeMap<NodeId, Progress>,
+    /// Those that were not heard of for long.
+    pub away: BTreeSet<NodeId>,
+    /// Those that an operator has declared lost: nobody waits for what they will never do.
+    pub lost: BTreeSet<NodeId>,
+}
+
+impl Reports {
+    /// What gossip has brought until now.
+    pub fn of(gossip: &Gossip, now: Moment) -> Self {
+        let mut reports = Self::default();
+        for member in gossip.list().iter() {
+            let node = member.node;
+            if gossip.list().is_lost(node) {
+                reports.lost.insert(node);
+                continue;
+            }
+            if gossip.phi(node, now) >= PHI_DOWN {
+                reports.away.insert(node);
+            }
+            let published = member.published.iter();
+            let progress = published.map(|own| (node, own.profile.progress));
+            reports.progress.extend(progress);
+        }
+        reports
+    }
+
+    /// Those of the nodes whose layouts descend from no other lineage: epochs of two may have the same number.
+    #[must_use]
+    pub fn within(mut self, lineage: &Lineage) -> Self {
+        let is_within = |progress: &mut Progress| progress.lineage == lineage.id();
+        self.progress.retain(|_, progress| is_within(progress));
+        self
+    }
+
+    fn has_reached(&self, node: NodeId, view: View) -> bool {
+        let progress = self.progress.get(&node);
+        self.lost.contains(&node) || progress.is_some_and(|progress| progress.view >= view)
+    }
+
+    fn has_copied(&self, node: NodeId, epoch: u64) -> bool {
+        let progress = self.progress.get(&node);
+        progress.is_some_and(|progress| progress.copied >= epoch)
+    }
+
+    fn has_confirmed(&self, node: NodeId, epoch: u64) -> bool {
+        let progress = self.progress.get(&node);
+        progress.is_some_and(|progress| progress.confirmed >= epoch)
+    }
+}
+
+/// The owners of a slice that moves.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Move {
+    /// The slice.
+    pub slice: SliceId,
+    /// Its owners before.
+    pub from: Vec<NodeId>,
+    /// Its owners afterwards.
+    pub to: Vec<NodeId>,
+}
+
+impl Move {
+    /// The nodes that get the slice.
+    pub fn gaining(&self) -> impl Iterator<Item = NodeId> {
+        let to = self.to.iter();
+        to.filter(|node| !self.from.contains(node)).copied()
+    }
+}
+
+impl Ring {
+    /// The slices whose owners differ between the epochs of an open change.
+    pub fn moves(&self) -> impl Iterator<Item = Move> {
+        let slices = self.slices();
+        slices.filter_map(|slice| {
+            let (from, to) = self.layout.old_and_new(slice.partition, slice.n)?;
+            let (from, to) = (from.to_vec(), to.to_vec());
+            let moved = Move { slice, from, to };
+            let is_same = moved.to.len() == moved.from.len() && moved.gaining().next().is_none();
+            (!is_same).then_some(moved)
+        })
+    }
+
+    /// The next phase of the open change, once the nodes have done their part in this one.
+    pub fn next_phase(&self, reports: &Reports) -> Option<Phase> {
+        let next = self.layout.view().phase.next()?;
+        self.awaited(reports).is_empty().then_some(next)
+    }
+
+    /// The nodes that have not done their part in the phase of the open change.
+    pub fn awaited(&self, reports: &Reports) -> BTreeSet<NodeId> {
+        let view = self.layout.view();
+        let is_behind = |node: &NodeId| !reports.has_reached(*node, view);
+        match view.phase {
+            Phase::Announced => self.gaining().filter(is_behind).collect(),
+            // Safe without those that are away: the next phase does not count what they do.
+            Phase::WritingBoth | Phase::ReadingNew => self.up(reports).filter(is_behind).collect(),
+            Phase::Copying => self.unconfirmed(reports),
+            Phase::Closing => self.unclosed(view, reports).collect(),
+            Phase::Settled => BTreeSet::new(),
+        }
+    }
+
+    fn gaining(&self) -> impl Iterator<Item = NodeId> {
+        let gaining: BTreeSet<_> = self
+            .moves()
+            .flat_map(|moved| moved.gaining().collect::<Vec<_>>())
+            .collect();
+        gaining.into_iter()
+    }
+
+    fn up(&self, reports: &Reports) -> impl Iterator<Item = NodeId> {
+        let members = self.layout.members().iter().map(|member| member.node);
+        members.filter(|node| !reports.away.contains(node))
+    }
+
+    /// Whether a node is an old member, and the new owners are ready for reads: then it confirms the change.
+    pub fn may_confirm(&self, node: NodeId, reports: &Reports) -> bool {
+        let voters = self.change_voters(|node| reports.lost.contains(&node));
+        let is_copying = self.layout.view().phase == Phase::Copying;
+        is_copying && voters.contains(&node) && self.unready(reports).is_empty()
+    }
+
+    /// The new owners that are not ready, or else the old members whose votes are missing.
+    fn unconfirmed(&self, reports: &Reports) -> BTreeSet<NodeId> {
+        let mut voters = self.change_voters(|node| reports.lost.contains(&node));
+        let (all, epoch) = (voters.len(), self.layout.view().epoch);
+        voters.retain(|node| !reports.has_confirmed(*node, epoch));
+        if 2 * voters.len() < all {
+            return BTreeSet::new();
+        }
+        let unready = self.unready(reports);
+        if unready.is_empty() { voters } else { unready }
+    }
+
+    /// The new owners that have not copied, and those without which a slice would have no quorum.
+    fn unready(&self, reports: &Reports) -> BTreeSet<NodeId> {
+        if failpoints::is_planted(PlantedBug::ReadBeforeTheCopy) {
+            return BTreeSet::new();
+        }
+        let epoch = self.layout.view().epoch;
+        let copies =
+            |node: &NodeId| !reports.lost.contains(node) && !reports.has_copied(*node, epoch);
+        let is_reversible = self.is_reversible();
+        let moves = self.moves().filter(|_| is_reversible);
+        let missing = moves.flat_map(|moved| self.missing_quorum(&moved, reports));
+        self.gaining().filter(copies).chain(missing).collect()
+    }
+
+    /// The new owners of a slice that are lost or down, if one of them gains it, and the others are too few to take writes,
+    /// or may lack an earlier one.
+    fn missing_quorum(&self, moved: &Move, reports: &Reports) -> Vec<NodeId> {
+        let is_missing = |node: &NodeId| reports.lost.contains(node) || reports.away.contains(node);
+        let missing: Vec<NodeId> = moved.to.iter().copied().filter(is_missing).collect();
+        let (n, w) = (moved.to.len(), self.least_w(moved.slice, &moved.to));
+        let has_all = missing.len() < w || moved.gaining().any(|node| !is_missing(&node));
+        let has_quorum = n - missing.len() >= w.min(n) && has_all;
+        // Then no cancellation would help.
+        let is_no_better = moved.gaining().all(|node| !is_missing(&node))
+            || moved.from.iter().all(|node| reports.lost.contains(node));
+        if has_quorum || is_no_better || failpoints::is_planted(PlantedBug::SettleOnTheLost) {
+            return Vec::new();
+        }
+        missing
+    }
+
+    /// The old owners that still count for a read, where they are a quorum. Reads don't ask those that were lost before.
+    fn unclosed(&self, view: View, reports: &Reports) -> impl Iterator<Item = NodeId> {
+        self.moves().flat_map(move |moved| {
+            let mut owners = moved.from;
+            owners.retain(|node| !self.layout.lost().contains(node));
+            let r = self.least_r(moved.slice, &owners);
+            owners.retain(|node| !reports.has_reached(*node, view));
+            if owners.len() >= r {
+                owners
+            } else {
+                Vec::new()
+            }
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::bucket::Bucket;
+    use crate::layout::{Epoch, Layout, LayoutState, Member, Turn};
+    use crate::quorum::QuorumKind;
+
+    /// Node 4 takes the place of node 1 in one partition of three owners.
+    fn ring(phase: Phase) -> Ring {
+        ring_of(phase, 3, [4, 2, 3])
+    }
+
+    /// The first members own the only partition, and then three nodes do.
+    fn ring_of(phase: Phase, founding: u64, owners: [u64; 3]) -> Ring {
+        let member = |node| Member {
+            node: NodeId(node),
+            client: String::new(),
+            bridge: String::new(),
+        };
+        let former = Epoch::first((1..=founding).map(member).collect(), 0);
+        let epoch = Epoch {
+            number: 2,
+            after: Turn::default(),
+            buckets: Vec::new(),
+            lineage: Lineage::default(),
+            members: (1..=4).map(member).collect(),
+            owners: vec![owners.map(NodeId).to_vec()],
+            departed: Vec::new(),
+            candidates: Vec::new(),
+            history: Vec::new(),
+        };
+        let former = Some(former);
+        let state = LayoutState {
+            epoch,
+            phase,
+            former,
+        };
+        Ring::new(Arc::new(Layout::new(state)), [Bucket::default_bucket(3)])
+    }
+
+    fn reports(phase: Phase, nodes: &[u64], copied: u64) -> Reports {
+        let view = View { epoch: 2, phase };
+        let nodes = nodes.iter().map(|node| NodeId(*node));
+        let progress = Progress {
+            view,
+            copied,
+            confirmed: 0,
+            handed_on: 0,
+            lineage: 0,
+            buckets: 0,
+        };
+        Reports {
+            progress: nodes.map(|node| (node, progress)).collect(),
+            ..Reports::default()
+        }
+    }
+
+    fn next(phase: Phase, nodes: &[u64], copied: u64) -> Option<Phase> {
+        ring(phase).next_phase(&reports(phase, nodes, copied))
+    }
+
+    #[test]
+    fn nothing_follows_a_layout_before_its_new_owners_have_saved_it() {
+        assert_eq!(next(Phase::Announced, &[1, 2, 3], 0), None);
+        assert_eq!(next(Phase::Announced, &[4], 0), Some(Phase::WritingBoth));
+    }
+
+    #[test]
+    fn nodes_that_are_up_write_to_both_before_the_new_owners_copy() {
+        let phase = Phase::WritingBoth;
+        assert_eq!(next(phase, &[1, 2, 4], 0), None);
+        let mut reports = reports(phase, &[1, 2, 4], 0);
+        reports.away.insert(NodeId(3));
+        assert_eq!(ring(phase).next_phase(&reports), Some(Phase::Copying));
+    }
+
+    #[test]
+    fn reads_turn_to_the_new_owners_once_most_old_members_have_seen_them_copy() {
+        let ring = ring(Phase::Copying);
+        assert!(!ring.may_confirm(NodeId(1), &reports(Phase::Copying, &[1, 2, 3, 4], 1)));
+        let mut reports = reports(Phase::Copying, &[1, 2, 3, 4], 2);
+        assert!(ring.may_confirm(NodeId(1), &reports) && !ring.may_confirm(NodeId(4), &reports));
+        for node in [4, 1, 2].map(NodeId) {
+            assert_eq!(ring.next_phase(&reports), None);
+            reports.progress.get_mut(&node).unwrap().confirmed = 2;
+        }
+        assert_eq!(ring.next_phase(&reports), Some(Phase::ReadingNew));
+    }
+
+    #[test]
+    fn a_change_goes_on_without_lost_new_owners_only_while_the_others_are_a_quorum() {
+        let (ring, mut reports) = (ring(Phase::Copying), reports(Phase::Copying, &[1, 2, 3], 2));
+        reports.lost.insert(NodeId(4));
+        assert!(ring.may_confirm(NodeId(1), &reports));
+        reports.away.insert(NodeId(3));
+        assert!(!ring.may_confirm(NodeId(1), &reports));
+        assert_eq!(ring.awaited(&reports), BTreeSet::from([3, 4].map(NodeId)));
+    }
+
+    /// An operator might remove a node that is named in vain.
+    #[test]
+    fn a_node_that_is_down_is_awaited_only_where_the_change_needs_it() {
+        let awaited = |phase, reached: &[u64]| {
+            let mut reports = reports(phase, reached, 1);
+            reports.away.insert(NodeId(3));
+            Vec::from_iter(ring(phase).awaited(&reports).iter().map(|node| node.0))
+        };
+        assert_eq!(awaited(Phase::WritingBoth, &[1, 4]), [2]);
+        assert_eq!(awaited(Phase::Copying, &[1, 2, 4]), [4]);
+        assert_eq!(awaited(Phase::Closing, &[1, 4]), [2, 3]);
+    }
+
+    #[test]
+    fn old_owners_are_left_once_too_few_count_for_a_read() {
+        assert_eq!(next(Phase::Closing, &[1, 4], 2), None, "2 and 3 may reply");
+        assert_eq!(next(Phase::Closing, &[1, 2], 2), Some(Phase::Settled));
+        assert_eq!(next(Phase::Settled, &[1, 2, 3, 4], 2), None);
+    }
+
+    /// Else one bucket that counts by zone makes each change wait for all that are down.
+    #[test]
+    fn without_zones_a_local_majority_is_one_of_all() {
+        let phase = Phase::Closing;
+        let r = QuorumKind::Local;
+        let bucket = Bucket {
+            r,
+            w: r,
+            ..Bucket::default_bucket(3)
+        };
+        let ring = Ring::new(Arc::clone(&ring(phase).layout), [bucket]);
+        assert_eq!(ring.next_phase(&reports(phase, &[1, 4], 2)), None);
+        let next = ring.next_phase(&reports(phase, &[1, 2], 2));
+        assert_eq!(next, Some(Phase::Settled));
+        let slice = ring.slices().next().unwrap();
+        assert_eq!(ring.least_w(slice, &[1, 2, 3].map(NodeId)), 2);
+    }
+
+    #[test]
+    fn the_only_owner_has_to_hear_of_those_that_join_it() {
+        let phase = Phase::Closing;
+        let next = |nodes| ring_of(phase, 1, [1, 2, 3]).next_phase(&reports(phase, nodes, 2));
+        assert_eq!(next(&[2, 3]), None, "it alone counts for a read");
+        assert_eq!(next(&[1]), Some(Phase::Settled));
+    }
+
+    /// Reads ask the only one that is left, and no other. So it has to refuse them before its data may be old.
+    #[test]
+    fn the_last_owner_that_is_left_has_to_hear_of_the_new_ones() {
+        let phase = Phase::Closing;
+        let mut state = ring(phase).layout.state().clone();
+        state.epoch.members.drain(..2);
+        let ring = Ring::new(Arc::new(Layout::new(state)), [Bucket::default_bucket(3)]);
+        assert_eq!(ring.layout.lost(), &BTreeSet::from([1, 2].map(NodeId)));
+        let next = |reached: &[u64]| {
+            let mut reports = reports(phase, reached, 2);
+            reports.lost.extend([1, 2].map(NodeId));
+            ring.next_phase(&reports)
+        };
+        assert_eq!(next(&[4]), None);
+        assert_eq!(next(&[3]), Some(Phase::Settled));
+    }
+
+    #[test]
+    fn nodes_of_another_lineage_take_no_part() {
+        let reached = reports(Phase::Announced, &[4], 0);
+        let other = Lineage::default().without(&[NodeId(9)], 7);
+        let ring = ring(Phase::Announced);
+        assert_eq!(ring.next_phase(&reached.clone().within(&other)), None);
+        let own = reached.within(&Lineage::default());
+        assert_eq!(ring.next_phase(&own), Some(Phase::WritingBoth));
+    }
+
+    #[test]
+    fn no_phase_waits_for_a_node_that_is_lost() {
+        let open = [
+            (Phase::Announced, 4, &[][..]),
+            (Phase::WritingBoth, 1, &[2, 3, 4]),
+            (Phase::ReadingNew, 1, &[2, 3, 4]),
+            (Phase::Closing, 1, &[2]),
+        ];
+        for (phase, lost, others) in open {
+            let mut reports = reports(phase, others, 2);
+            assert_eq!(ring(phase).next_phase(&reports), None);
+            reports.lost.insert(NodeId(lost));
+            assert_eq!(ring(phase).next_phase(&reports), phase.next());
+        }
+    }
+}

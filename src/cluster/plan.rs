@@ -1,0 +1,387 @@
+//! The next layout: the members that operators have admitted, and what each will own.
+
+use std::collections::BTreeMap;
+
+use super::warnings::warnings;
+use crate::layout::claim::{Candidate, ClaimError, Demand, claim};
+use crate::layout::{Epoch, Lineage, Member, Phase, View};
+use crate::membership::{Member as ListedMember, MemberList};
+use crate::message::client::{MemberShare, PlannedLayout, RequestError};
+use crate::node::NodeId;
+use crate::ring::Ring;
+
+/// Why the layout can't change now.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum PlanError {
+    /// One change is open at a time.
+    #[error(
+        "the change to epoch {epoch} is still under way ({phase}): wait until it is settled, or take it back with `cluster cancel`"
+    )]
+    Open {
+        /// The epoch of the open change.
+        epoch: u64,
+        /// Its phase.
+        phase: Phase,
+    },
+    /// Its members can't decide on an epoch that does not follow theirs.
+    #[error("this node follows epoch {epoch}, and can't propose epoch {next}: commit again")]
+    NotNext {
+        /// The epoch that the node follows.
+        epoch: u64,
+        /// The proposed one.
+        next: u64,
+    },
+    /// The members and their shares would stay the same.
+    #[error(
+        "nothing in epoch {epoch} would change: stage a change first, such as a node that joins or leaves"
+    )]
+    Same {
+        /// The current epoch.
+        epoch: u64,
+    },
+    /// The members can't share the partitions.
+    #[error(transparent)]
+    Claim(#[from] ClaimError),
+    /// A bucket would lose copies.
+    #[error(
+        "only {members} would be left, and a bucket with n = {n} would lose copies: let fewer leave"
+    )]
+    TooFewMembers {
+        /// The members after the change.
+        members: usize,
+        /// The largest n of all buckets.
+        n: u8,
+    },
+}
+
+impl From<PlanError> for RequestError {
+    fn from(error: PlanError) -> Self {
+        let cause = error.to_string();
+        Self::LayoutRefused { cause }
+    }
+}
+
+impl Ring {
+    /// The next epoch, with the active members of the list.
+    pub fn plan(&self, list: &MemberList) -> Result<Epoch, PlanError> {
+        self.check_settled()?;
+        let n = self.largest_n();
+        self.check_members(self.active(list).count())
+            .map_err(|members| PlanError::TooFewMembers { members, n })?;
+        let epoch = &self.layout.state().epoch;
+        let next = self.successor(list, epoch.lineage.clone())?;
+        let has_same_owners = has_same_owners(epoch, &next) && self.has_zones_of(&next);
+        match next.members == epoch.members && has_same_owners {
+            true => Err(PlanError::Same {
+                epoch: epoch.number,
+            }),
+            false => Ok(next),
+        }
+    }
+
+    pub(super) fn check_settled(&self) -> Result<(), PlanError> {
+        let View { epoch, phase } = self.layout.view();
+        match phase {
+            Phase::Settled => Ok(()),
+            phase => Err(PlanError::Open { epoch, phase }),
+        }
+    }
+
+    fn active(&self, list: &MemberList) -> impl Iterator<Item = (Member, Candidate)> {
+        let active = list.active();
+        active.filter_map(|member| Some((self.planned(member)?, candidate(member))))
+    }
+
+    /// The next epoch of a lineage, with all active members.
+    pub(super) fn successor(
+        &self,
+        list: &MemberList,
+        lineage: Lineage,
+    ) -> Result<Epoch, ClaimError> {
+        let epoch = &self.layout.state().epoch;
+        let (members, candidates): (Vec<_>, Vec<_>) = self.active(list).unzip();
+        let number = epoch.next_number(&lineage);
+        Ok(Epoch {
+            number,
+            after: epoch.turn(),
+            lineage,
+            owners: claim(&Demand {
+                partitions: epoch.owners.len(),
+                depth: usize::from(self.largest_n()).min(members.len()),
+                candidates: &candidates,
+                current: &self.with_successors(list),
+            })?,
+            departed: self.next_departed(&members, list, number),
+            members,
+            candidates,
+            history: Vec::new(),
+            buckets: epoch.buckets.clone(),
+        })
+    }
+
+    /// Checks that the members of this layout are those that decide on a proposed epoch. The node that has planned it
+    /// may know an older or a newer layout.
+    pub fn check_next(&self, next: &Epoch) -> Result<(), PlanError> {
+        let own = &self.layout.state().epoch;
+        let (epoch, next_epoch) = (own.number, next.number);
+        match (own.turn() == next.after, epoch == next_epoch) {
+            // A bucket may be created at any time.
+            (true, true) => Ok(()),
+            (true, false) => self.check_settled(),
+            (false, _) => {
+                let next = next_epoch;
+                Err(PlanError::NotNext { epoch, next })
+            }
+        }
+    }
+
+    /// The current owners, with those that are replaced under the names of their successors: these then keep what is
+    /// there.
+    fn with_successors(&self, list: &MemberList) -> Vec<Vec<NodeId>> {
+        let epoch = &self.layout.state().epoch;
+        let is_member = |node| epoch.members.iter().any(|member| member.node == node);
+        let is_active = |node| list.active().any(|member| member.node == node);
+        let new = list.active().filter(|new| !is_member(new.node));
+        let successors = new.filter_map(|new| Some((new.command.settings.replaces?, new.node)));
+        let successors = successors.filter(|(old, _)| !is_active(*old));
+        let successors: BTreeMap<NodeId, NodeId> = successors.collect();
+        let renamed = |node: &NodeId| *successors.get(node).unwrap_or(node);
+        let owners = epoch.owners.iter();
+        owners
+            .map(|owners| owners.iter().map(renamed).collect())
+            .collect()
+    }
+
+    /// No change takes owners from a bucket. One that has fewer than its n may stay so.
+    pub(super) fn check_members(&self, members: usize) -> Result<(), usize> {
+        let needed = usize::from(self.largest_n()).min(self.layout.members().len());
+        match members < needed {
+            true => Err(members),
+            false => Ok(()),
+        }
+    }
+
+    pub(super) fn largest_n(&self) -> u8 {
+        self.buckets().map(|bucket| bucket.n).max().unwrap_or(1)
+    }
+
+    /// Whether the members stay in their zones, by which quorums may count.
+    fn has_zones_of(&self, next: &Epoch) -> bool {
+        let mut members = next.candidates.iter();
+        members.all(|member| self.layout.zone(member.node) == member.zone)
+    }
+
+    /// The addresses that a member has published, or those of the current layout.
+    fn planned(&self, member: &ListedMember) -> Option<Member> {
+        let published = member.published.as_ref().map(|own| &own.profile);
+        let published = published.map(|profile| Member {
+            node: member.node,
+            client: profile.client.clone(),
+            bridge: profile.bridge.clone(),
+        });
+        published.or_else(|| self.layout.member(member.node).cloned())
+    }
+
+    /// The shares of the members before and after a change.
+    pub fn describe_plan(&self, next: &Epoch) -> PlannedLayout {
+        self.describe_change(&self.layout.state().epoch, next)
+    }
+
+    /// The owners that take over a partition in the open change, each counted once a partition.
+    pub fn moving(&self) -> u32 {
+        let state = self.layout.state();
+        let former = state.former.as_ref();
+        former.map_or(0, |former| self.describe_change(former, &state.epoch).moved)
+    }
+
+    fn describe_change(&self, former: &Epoch, next: &Epoch) -> PlannedLayout {
+        // The first epoch also lists those behind the largest n.
+        let owning = |owners: &Vec<NodeId>| usize::from(self.largest_n()).min(owners.len());
+        let depth = next.owners.first().map_or(0, owning);
+        let old = former.owners.iter();
+        let old = old.map(|owners| &owners[..owning(owners)]);
+        let mut shares: BTreeMap<NodeId, MemberShare> = BTreeMap::new();
+        let least_n = self.buckets().map(|bucket| bucket.n).min();
+        let least_n = usize::from(least_n.unwrap_or(1));
+        let (mut lost, gone) = (0, next.lost_since(former));
+        for (old, new) in old.zip(&next.owners) {
+            lost += u32::from(old.iter().take(least_n).all(|node| gone.contains(node)));
+            for node in old {
+                share(&mut shares, *node).before += 1;
+            }
+            for node in new {
+                share(&mut shares, *node).after += 1;
+                share(&mut shares, *node).gained += u32::from(!old.contains(node));
+            }
+        }
+        let shares: Vec<_> = shares.into_values().collect();
+        PlannedLayout {
+            epoch: next.number,
+            partitions: u32::try_from(next.owners.len()).unwrap_or(u32::MAX),
+            n: u8::try_from(depth).unwrap_or(u8::MAX),
+            moved: shares.iter().map(|share| share.gained).sum(),
+            lost,
+            partition_bytes: None,
+            warnings: warnings(&next.candidates, &shares, depth),
+            shares,
+        }
+    }
+}
+
+/// Whether the owners stay. The first epoch also lists those behind the largest n.
+fn has_same_owners(current: &Epoch, next: &Epoch) -> bool {
+    let mut owners = current.owners.iter().zip(&next.owners);
+    owners.all(|(current, next)| current.starts_with(next))
+}
+
+fn candidate(member: &ListedMember) -> Candidate {
+    Candidate {
+        node: member.node,
+        capacity: member.capacity(),
+        zone: member.zone().to_owned(),
+    }
+}
+
+fn share(shares: &mut BTreeMap<NodeId, MemberShare>, node: NodeId) -> &mut MemberShare {
+    shares.entry(node).or_insert(MemberShare {
+        node,
+        before: 0,
+        after: 0,
+        gained: 0,
+        disk: None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::bucket::Bucket;
+    use crate::layout::{Layout, Turn};
+    use crate::membership::MemberState;
+
+    fn list(states: &[MemberState]) -> MemberList {
+        let mut list = MemberList::default();
+        for (node, state) in (1..).map(NodeId).zip(states) {
+            list.merge(ListedMember::new(node, *state));
+        }
+        list
+    }
+
+    /// Some members, and a bucket with n = 3.
+    fn ring_of(members: u64) -> Ring {
+        let member = |node| Member {
+            node: NodeId(node),
+            client: String::new(),
+            bridge: String::new(),
+        };
+        let layout = Layout::first((1..=members).map(member).collect(), 4);
+        Ring::new(Arc::new(layout), [Bucket::default_bucket(3)])
+    }
+
+    fn ring() -> Ring {
+        ring_of(4)
+    }
+
+    #[test]
+    fn a_layout_needs_a_change_and_enough_members() {
+        use MemberState::{Active, Leaving};
+        let plan = |states: &[MemberState]| ring().plan(&list(states));
+        assert_eq!(plan(&[Active; 4]), Err(PlanError::Same { epoch: 1 }));
+        let (members, n) = (2, 3);
+        assert_eq!(
+            plan(&[Leaving, Leaving, Active, Active]),
+            Err(PlanError::TooFewMembers { members, n })
+        );
+        let next = plan(&[Leaving, Active, Active, Active]).unwrap();
+        let owners = [2, 3, 4].map(NodeId);
+        assert_eq!((next.number, next.members.len()), (2, 3));
+        assert!(
+            next.owners
+                .iter()
+                .all(|set| owners.iter().all(|node| set.contains(node)))
+        );
+    }
+
+    #[test]
+    fn a_plan_shows_what_each_member_owns_though_fewer_are_left() {
+        use MemberState::{Active, Removed};
+        let ring = ring_of(3);
+        let next = ring.successor(&list(&[Active, Removed, Removed]), Lineage::default());
+        let plan = ring.describe_plan(&next.unwrap());
+        let shares: Vec<_> = plan
+            .shares
+            .iter()
+            .map(|own| (own.before, own.after))
+            .collect();
+        assert_eq!(shares, [(16, 16), (16, 0), (16, 0)]);
+        assert_eq!((plan.moved, ring.moving()), (0, 0));
+    }
+
+    #[test]
+    fn a_plan_counts_the_lost_partitions_of_the_bucket_with_the_fewest_owners() {
+        use MemberState::{Active, Removed};
+        let (mut ring, list) = (ring(), list(&[Removed, Active, Active, Active]));
+        let lost = |ring: &Ring| ring.describe_plan(&ring.plan(&list).unwrap()).lost;
+        assert_eq!(lost(&ring), 0);
+        ring.insert(Bucket {
+            id: crate::key::BucketId(7),
+            name: "carts".to_owned(),
+            ..Bucket::default_bucket(1)
+        });
+        assert_eq!(lost(&ring), 4);
+    }
+
+    #[test]
+    fn an_open_change_moves_as_much_as_its_plan_has_said() {
+        use MemberState::{Active, Leaving};
+        let mut ring = ring();
+        // Another n has slices of its own, which move with the same partitions.
+        ring.insert(Bucket {
+            id: crate::key::BucketId(7),
+            name: "carts".to_owned(),
+            ..Bucket::default_bucket(2)
+        });
+        let next = ring
+            .plan(&list(&[Leaving, Active, Active, Active]))
+            .unwrap();
+        let planned = ring.describe_plan(&next).moved;
+        let open = ring.with_layout(Layout::new(ring.layout.state().next(next)));
+        assert!(planned > 0);
+        assert_eq!(open.moving(), planned);
+    }
+
+    #[test]
+    fn only_the_members_of_the_epoch_before_decide_on_the_next() {
+        let check = |ring: &Ring, number| {
+            let members = Vec::new();
+            ring.check_next(&Epoch {
+                after: Turn {
+                    epoch: number - 1,
+                    buckets: 0,
+                },
+                number,
+                ..Epoch::first(members, 0)
+            })
+        };
+        let (ring, epoch, phase) = (ring(), 1, Phase::Closing);
+        assert_eq!(check(&ring, 2), Ok(()));
+        for next in [1, 3] {
+            assert_eq!(check(&ring, next), Err(PlanError::NotNext { epoch, next }));
+        }
+        let closing = ring.layout.state().clone().in_phase(phase);
+        let open = ring.with_layout(Layout::new(closing));
+        assert_eq!(check(&open, 2), Err(PlanError::Open { epoch, phase }));
+    }
+
+    #[test]
+    fn a_small_cluster_may_stay_so_and_loses_no_copies() {
+        use MemberState::{Active, Leaving};
+        let plan = |states: &[MemberState]| ring_of(2).plan(&list(states));
+        assert_eq!(plan(&[Active; 2]), Err(PlanError::Same { epoch: 1 }));
+        let (members, n) = (1, 3);
+        let few = PlanError::TooFewMembers { members, n };
+        assert_eq!(plan(&[Leaving, Active]), Err(few));
+    }
+}

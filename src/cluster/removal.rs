@@ -1,0 +1,209 @@
+//! Whether a lost member may be removed. That can't be undone.
+
+use std::collections::BTreeMap;
+
+use crate::membership::MemberList;
+use crate::node::NodeId;
+use crate::ring::Ring;
+
+/// What an operator has said of keys whose owners are all removed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum DataLoss<'a> {
+    /// Nothing: such a removal is refused.
+    Refused {
+        /// The members whose stores are not known to be complete. They count as no copy.
+        rebuilding: &'a [NodeId],
+    },
+    /// They are given up.
+    Accepted,
+}
+
+/// Why a member can't be removed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum RemovalError {
+    /// Without the node a bucket would have more owners than there are members, and no layout could follow.
+    #[error(
+        "without {node} there are {members} active members, and a bucket has n = {n}: let a new node join first"
+    )]
+    Needed {
+        /// The node.
+        node: NodeId,
+        /// The active members without it.
+        members: usize,
+        /// The largest n of all buckets.
+        n: u8,
+    },
+    /// All other owners of some keys are removed already, or there are none.
+    #[error(
+        "{node} has the last copy of {lost} of {partitions} partitions in buckets with n = {n}: bring it back, or give these keys up with `cartwheel cluster remove {node} --accept-data-loss`"
+    )]
+    LastCopy {
+        /// The node.
+        node: NodeId,
+        /// The partitions of which no copy would be left.
+        lost: usize,
+        /// All partitions.
+        partitions: usize,
+        /// The n of the buckets that lose them; the largest, if there are several.
+        n: u8,
+    },
+    /// The other owners of some keys have new stores, which may still lack them, or have not said whether they do.
+    #[error(
+        "{node} may have the last copy of {lost} of {partitions} partitions, since their other owners are not rebuilt yet or did not reply: try again, bring it back, or accept the loss with `cartwheel cluster remove {node} --accept-data-loss`"
+    )]
+    Rebuilding {
+        /// The node.
+        node: NodeId,
+        /// The partitions of which no complete copy would be left, for the n with the most.
+        lost: usize,
+        /// All partitions.
+        partitions: usize,
+    },
+}
+
+impl Ring {
+    /// Checks that enough members and copies are left without a node.
+    pub(super) fn check_removal(
+        &self,
+        list: &MemberList,
+        node: NodeId,
+        loss: DataLoss<'_>,
+    ) -> Result<(), RemovalError> {
+        let active = list.active().filter(|member| member.node != node);
+        let n = self.largest_n();
+        self.check_members(active.count())
+            .map_err(|members| RemovalError::Needed { node, members, n })?;
+        let DataLoss::Refused { rebuilding } = loss else {
+            return Ok(());
+        };
+        self.check_copies(list, node)?;
+        self.check_rebuilds(list, node, rebuilding)
+    }
+
+    fn check_copies(&self, list: &MemberList, node: NodeId) -> Result<(), RemovalError> {
+        let partitions = self.layout.preference_lists().len();
+        let last = self.last_copies(list, node, &[]).pop_last();
+        last.map_or(Ok(()), |(n, lost)| {
+            Err(RemovalError::LastCopy {
+                node,
+                lost,
+                partitions,
+                n,
+            })
+        })
+    }
+
+    fn check_rebuilds(
+        &self,
+        list: &MemberList,
+        node: NodeId,
+        rebuilding: &[NodeId],
+    ) -> Result<(), RemovalError> {
+        // A founder that has never started has no copy, and keeps the stores of the others new until it is removed.
+        if list
+            .get(node)
+            .is_none_or(|member| member.published.is_none())
+        {
+            return Ok(());
+        }
+        let partitions = self.layout.preference_lists().len();
+        let last = self.last_copies(list, node, rebuilding);
+        last.into_values().max().map_or(Ok(()), |lost| {
+            Err(RemovalError::Rebuilding {
+                node,
+                lost,
+                partitions,
+            })
+        })
+    }
+
+    /// By n, the slices of which a node has the last copy. The new owners of an open change don't count before they have copied it.
+    fn last_copies(
+        &self,
+        list: &MemberList,
+        node: NodeId,
+        rebuilding: &[NodeId],
+    ) -> BTreeMap<u8, usize> {
+        let has_copy = |owner: &&NodeId| !list.is_lost(**owner) && !rebuilding.contains(owner);
+        let mut last = BTreeMap::new();
+        for slice in self.slices() {
+            let owners = self.layout.readers_and_lost(slice.partition, slice.n);
+            if owners.iter().filter(has_copy).eq([&node]) {
+                *last.entry(slice.n).or_default() += 1;
+            }
+        }
+        last
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::bucket::Bucket;
+    use crate::layout::{self, Layout};
+    use crate::membership::Member;
+    use crate::membership::MemberState::{self, Active, Leaving, Removed};
+
+    const FIRST: NodeId = NodeId(1);
+    const REFUSED: DataLoss<'_> = DataLoss::Refused { rebuilding: &[] };
+
+    /// Some members that have never started, whose 16 partitions go round.
+    fn cluster(states: &[MemberState], n: u8) -> (Ring, MemberList) {
+        let (mut list, mut members) = (MemberList::default(), Vec::new());
+        for (node, state) in (1..).map(NodeId).zip(states) {
+            list.merge(Member::new(node, *state));
+            members.push(layout::Member {
+                node,
+                client: String::new(),
+                bridge: String::new(),
+            });
+        }
+        let layout = Arc::new(Layout::first(members, 4));
+        (Ring::new(layout, [Bucket::default_bucket(n)]), list)
+    }
+
+    fn check(states: &[MemberState], n: u8, loss: DataLoss<'_>) -> Result<(), RemovalError> {
+        let (ring, list) = cluster(states, n);
+        ring.check_removal(&list, FIRST, loss)
+    }
+
+    fn last_copy(lost: usize, n: u8) -> Result<(), RemovalError> {
+        Err(RemovalError::LastCopy {
+            node: FIRST,
+            lost,
+            partitions: 16,
+            n,
+        })
+    }
+
+    #[test]
+    fn no_node_is_removed_that_a_bucket_needs() {
+        let check = |states: &[MemberState]| check(states, 3, DataLoss::Accepted);
+        assert_eq!(check(&[Active; 4]), Ok(()));
+        assert_eq!(check(&[Leaving, Active, Active, Active]), Ok(()));
+        let (node, members, n) = (FIRST, 2, 3);
+        let needed = RemovalError::Needed { node, members, n };
+        assert_eq!(check(&[Active, Leaving, Active, Active]), Err(needed));
+    }
+
+    #[test]
+    fn the_last_owner_of_a_partition_is_removed_only_if_its_loss_is_accepted() {
+        let mut states = [Active; 8];
+        assert_eq!(check(&states, 1, REFUSED), last_copy(2, 1));
+        states[1] = Removed;
+        assert_eq!(check(&states, 3, REFUSED), Ok(()));
+        states[2] = Removed;
+        assert_eq!(check(&states, 3, REFUSED), last_copy(2, 3));
+        assert_eq!(check(&states, 3, DataLoss::Accepted), Ok(()));
+    }
+
+    #[test]
+    fn a_founder_that_has_never_started_has_no_last_copy() {
+        let (ring, list) = cluster(&[Active; 4], 3);
+        let rebuilding = &[2, 3, 4].map(NodeId);
+        let loss = DataLoss::Refused { rebuilding };
+        assert_eq!(ring.check_removal(&list, FIRST, loss), Ok(()));
+    }
+}

@@ -1,0 +1,231 @@
+//! The clocks of a shard's slices.
+//!
+//! ```text
+//!   a write is stored       ─► own: counts for every slice of the shard, one entry a batch
+//!   an exchange is complete ─► joined: one slice, the clock that the peer had at its start
+//!   a record is lost        ─► the slice begins again
+//! ```
+//!
+//! A clock is written behind the records that it speaks of, in the same log, and counts once that is synced. So
+//! a store that loses the end of its log loses the claims with the records.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::{ClockKey, SliceClock, SliceClocks};
+use crate::failpoints::{self, PlantedBug};
+use crate::key::shard_of;
+use crate::message::{DecodeError, Kind, decode, encode};
+use crate::node::ShardId;
+use crate::store::{Batch, Family, SliceId};
+use crate::util::UnorderedMap;
+use crate::version::{Dot, History, Origin};
+
+/// The writes that a shard has processed in each slice that its node owns.
+#[derive(Debug, Default)]
+pub struct Clocks {
+    shard: ShardId,
+    shards: u16,
+    /// The last own dot of each origin that this shard has drawn: all before it are stored as well.
+    own: SliceClock,
+    /// The same from before the start, of all shards of the node.
+    earlier: Vec<(ShardId, u16, Dot)>,
+    /// The origins with a dot in any batch so far.
+    origins: BTreeSet<Origin>,
+    slices: UnorderedMap<SliceId, Entry>,
+    /// The last own dot in the open batch.
+    minted: Option<Dot>,
+    /// Entries for the open batch.
+    changed: BTreeMap<SliceId, Entry>,
+    /// The newest entries that were written and don't count yet.
+    pending: BTreeMap<SliceId, Entry>,
+    /// What is written and not synced.
+    written: ClockChange,
+    /// What every owner has processed, and no fallback has.
+    floor: Arc<SliceClocks>,
+}
+
+/// The part of a clock that belongs to one slice.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Entry {
+    joined: SliceClock,
+    /// The origins that the shard had drawn when a record was lost: their dots don't count.
+    lost: BTreeSet<Origin>,
+}
+
+/// What batches add to the clocks.
+#[derive(Debug, Default)]
+pub struct ClockChange {
+    own: SliceClock,
+    slices: Vec<(SliceId, Entry)>,
+}
+
+impl ClockChange {
+    fn is_empty(&self) -> bool {
+        self.slices.is_empty() && self.own.dots().next().is_none()
+    }
+}
+
+impl Clocks {
+    /// The clocks of a shard without records.
+    pub fn new(shard: ShardId, shards: u16) -> Self {
+        Self {
+            shard,
+            shards,
+            ..Self::default()
+        }
+    }
+
+    /// Takes the entries of [`ClockKey::RANGE`].
+    pub fn load(mut self, entries: &[(Bytes, Bytes)]) -> Result<Self, DecodeError> {
+        for (key, value) in entries {
+            match ClockKey::parse(key) {
+                Some(ClockKey::Slice(slice)) => {
+                    self.slices.insert(slice, decode(Kind(0), value)?);
+                }
+                Some(ClockKey::Own(shard, shards, origin)) => {
+                    let counter = value[..].try_into().map_or(0, u64::from_be_bytes);
+                    self.earlier.push((shard, shards, Dot { origin, counter }));
+                    self.origins.insert(origin);
+                }
+                None => {}
+            }
+        }
+        Ok(self)
+    }
+
+    /// The own dots that count in a slice, the last one of each origin. The number of shards may have changed since
+    /// they were minted.
+    fn own(&self, slice: SliceId) -> impl Iterator<Item = Dot> {
+        let of_slice = move |(shard, shards, _): &&(ShardId, u16, Dot)| {
+            shard_of(slice.partition, *shards) == *shard
+        };
+        let earlier = self.earlier.iter().filter(of_slice);
+        let own = self.own.dots().chain(earlier.map(|(_, _, dot)| *dot));
+        let lost = self.slices.get(&slice).map(|entry| &entry.lost);
+        own.filter(move |dot| !lost.is_some_and(|lost| lost.contains(&dot.origin)))
+    }
+
+    /// The clocks at and below which nothing has to be remembered.
+    pub fn floor_mut(&mut self) -> &mut Arc<SliceClocks> {
+        &mut self.floor
+    }
+
+    /// Whether a dot is at or below the floor of a slice.
+    pub fn is_at_floor(&self, slice: SliceId, dot: Dot) -> bool {
+        let floor = self.floor.get(&slice);
+        floor.is_some_and(|floor| floor.covers(dot))
+    }
+
+    /// Whether a dot was processed in a slice.
+    pub fn covers(&self, slice: SliceId, dot: Dot) -> bool {
+        let joined = self.slices.get(&slice).map(|entry| &entry.joined);
+        let covers = |own: Dot| own.origin == dot.origin && dot.counter <= own.counter;
+        joined.is_some_and(|joined| joined.covers(dot)) || self.own(slice).any(covers)
+    }
+
+    /// The whole clock of a slice.
+    pub fn of(&self, slice: SliceId) -> SliceClock {
+        let entry = self.slices.get(&slice);
+        let mut clock = entry.map_or_else(SliceClock::default, |entry| entry.joined.clone());
+        self.own(slice).for_each(|dot| clock.cover(dot));
+        clock
+    }
+
+    /// Whether the clock of a slice has an entry for an origin that the history names, or gets one once what is written
+    /// is synced.
+    pub fn claims(&self, slice: SliceId, history: &History) -> bool {
+        let newest = self.changed.get(&slice).or(self.pending.get(&slice));
+        let newest = newest.or(self.slices.get(&slice));
+        let is_lost = |origin: &&Origin| newest.is_some_and(|entry| entry.lost.contains(*origin));
+        let own = self
+            .origins
+            .iter()
+            .filter(|origin| !is_lost(origin))
+            .copied();
+        let joined = newest.into_iter().flat_map(|entry| entry.joined.dots());
+        let mut origins = own.chain(joined.map(|dot| dot.origin));
+        origins.any(|origin| history.knows(origin))
+    }
+
+    /// Notes that the open batch has the record of a newly minted dot.
+    pub fn minted(&mut self, dot: Dot) {
+        self.minted = Some(dot);
+        if failpoints::is_planted(PlantedBug::CountTheUnwritten) {
+            self.own.cover(dot);
+        }
+        self.origins.insert(dot.origin);
+    }
+
+    /// Joins the clock that a peer had, now that all its records of the slice are merged.
+    pub fn join(&mut self, slice: SliceId, clock: &SliceClock) {
+        if !self.of(slice).includes(clock) {
+            let newest = self.pending.get(&slice).or(self.slices.get(&slice));
+            let stored = || newest.cloned().unwrap_or_default();
+            let entry = self.changed.entry(slice).or_insert_with(stored);
+            entry.joined.join(clock);
+        }
+    }
+
+    /// Notes that a record of the slice is lost, and with it any dot. `origin` is the shard's current one.
+    pub fn lose(&mut self, slice: SliceId, origin: Origin) {
+        self.origins.insert(origin);
+        let entry = Entry {
+            joined: SliceClock::default(),
+            lost: self.origins.clone(),
+        };
+        self.pending.remove(&slice);
+        self.slices.insert(slice, entry.clone());
+        self.changed.insert(slice, entry);
+    }
+
+    /// Whether a synced batch would add anything.
+    pub fn are_behind(&self) -> bool {
+        self.minted.is_some() || !self.changed.is_empty() || !self.written.is_empty()
+    }
+
+    /// Adds what has changed to the batch of the records.
+    pub fn write(&mut self, batch: &mut Batch) -> ClockChange {
+        let mut own = SliceClock::default();
+        if let Some(dot) = self.minted.take() {
+            let key = ClockKey::Own(self.shard, self.shards, dot.origin).to_bytes();
+            let counter = Bytes::copy_from_slice(&dot.counter.to_be_bytes());
+            batch.put(Family::Meta, key, counter);
+            own.cover(dot);
+        }
+        let slices: Vec<_> = std::mem::take(&mut self.changed).into_iter().collect();
+        for (slice, entry) in &slices {
+            let key = ClockKey::Slice(*slice).to_bytes();
+            batch.put(Family::Meta, key, encode(entry));
+            self.pending.insert(*slice, entry.clone());
+        }
+        ClockChange { own, slices }
+    }
+
+    /// Takes the change of a committed batch. It counts once this or a later one is synced.
+    pub fn committed(&mut self, change: ClockChange, is_synced: bool) {
+        self.written.own.join(&change.own);
+        self.written.slices.extend(change.slices);
+        if !is_synced {
+            return;
+        }
+        let written = std::mem::take(&mut self.written);
+        self.own.join(&written.own);
+        for (slice, written) in written.slices {
+            if self.pending.get(&slice) == Some(&written) {
+                self.pending.remove(&slice);
+            }
+            let entry = self.slices.entry(slice).or_default();
+            // Else a record was lost after it was written.
+            if entry.lost == written.lost {
+                entry.joined.join(&written.joined);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

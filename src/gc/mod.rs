@@ -1,0 +1,19 @@
+//! Tombstone GC by slice clocks (`docs/TOMBSTONE_GC.md`).
+//!
+//! A slice clock says which writes an owner has processed. The minimum over all owners becomes the GC watermark after a
+//! grace period, and tombstones at or below the watermark are purged.
+
+mod clock_key;
+mod clocks;
+mod origins;
+mod slice_clock;
+mod tombstones;
+mod watermark;
+
+pub use clock_key::ClockKey;
+pub use clocks::{ClockChange, Clocks};
+pub use origins::Closing;
+pub use slice_clock::SliceClock;
+pub(crate) use tombstones::is_forgettable;
+pub use tombstones::{Forgetting, KeptTombstone};
+pub use watermark::{SliceClocks, common_clock};

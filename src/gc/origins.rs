@@ -1,0 +1,154 @@
+//! When an origin is closed in a slice: all its dots count as processed (REPLICATION.md, section 5, rule c).
+//!
+//! ```text
+//!   a record waits for it         ─► 1: no shard draws from it
+//!                                 ─► 2: no fallback has a record
+//!                                 ─► 3: an exchange with each owner ─► closed
+//! ```
+//!
+//! A clock covers what an owner has coordinated. It says nothing of the writes of a fallback, nor of those that
+//! their coordinator has lost with its power. Each step is a whole round of [`Forgetting`](super::Forgetting), which
+//! begins with the life of a write: so no message from before one step is left in the next.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use super::{SliceClock, SliceClocks};
+use crate::failpoints::{self, PlantedBug};
+use crate::repair::Exchanged;
+use crate::store::SliceId;
+use crate::version::{Dot, Origin};
+
+/// The rounds until an origin is closed.
+const ROUNDS: u8 = 3;
+
+/// The origins that will be closed.
+#[derive(Debug, Default)]
+pub struct Closing {
+    /// The origins of this node's shards: another one may have lost a record since.
+    own: Vec<Origin>,
+    /// The rounds that each has passed.
+    passed: BTreeMap<(SliceId, Origin), u8>,
+}
+
+impl Closing {
+    /// Takes an exchange: origins in use stay open, and so do those of slices of which the peer has records in place
+    /// of an owner, or some that this node lacks.
+    pub fn exchanged(&mut self, exchanged: &Exchanged) {
+        if self.own != exchanged.own_origins {
+            self.own.clone_from(&exchanged.own_origins);
+            self.passed.clear();
+        }
+        if failpoints::is_planted(PlantedBug::CloseWhatIsInUse) {
+            return;
+        }
+        let in_use = self.own.iter().chain(&exchanged.origins);
+        let in_use: BTreeSet<_> = in_use.copied().collect();
+        self.passed
+            .retain(|(_, origin), _| !in_use.contains(origin));
+        let Exchanged {
+            clocks, complete, ..
+        } = exchanged;
+        for ((slice, _), passed) in &mut self.passed {
+            let lacks = clocks.contains_key(slice) && !complete.contains_key(slice);
+            if lacks || exchanged.stands_in.contains(slice) {
+                *passed = 0;
+            }
+        }
+    }
+
+    /// Takes the end of a round: the slices that have passed it, and the origins that records wait for. Returns
+    /// the origins that are closed, as clocks that cover all their dots.
+    ///
+    /// They are closed in all slices, though records of one wait: nodes send equal clocks only once.
+    pub fn round_ended(&mut self, slices: &SliceClocks, awaited: &BTreeSet<Origin>) -> SliceClocks {
+        let mut closed: BTreeMap<SliceId, SliceClock> = BTreeMap::new();
+        self.passed.retain(|&(slice, origin), passed| {
+            *passed = match slices.contains_key(&slice) {
+                true => *passed + 1,
+                false => 0,
+            };
+            let is_closed = *passed >= ROUNDS;
+            if is_closed {
+                let counter = u64::MAX;
+                closed
+                    .entry(slice)
+                    .or_default()
+                    .cover(Dot { origin, counter });
+            }
+            !is_closed
+        });
+        for origin in awaited {
+            for slice in slices.keys() {
+                self.passed.entry((*slice, *origin)).or_default();
+            }
+        }
+        closed
+            .into_iter()
+            .map(|(slice, clock)| (slice, Arc::new(clock)))
+            .collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::key::PartitionId;
+
+    const SLICE: SliceId = SliceId {
+        partition: PartitionId(1),
+        n: 3,
+    };
+
+    fn exchanged(own: u64, peer: u64) -> Exchanged {
+        Exchanged {
+            own_origins: vec![Origin(own)],
+            origins: vec![Origin(peer)],
+            ..Exchanged::default()
+        }
+    }
+
+    /// The number of rounds until an origin is closed, of ten in which these slices pass.
+    fn rounds(
+        closing: &mut Closing,
+        origin: u64,
+        exchanged: &Exchanged,
+        passes: bool,
+    ) -> Option<u64> {
+        let slices = SliceClocks::from([(SLICE, Arc::default())]);
+        let slices = if passes { slices } else { SliceClocks::new() };
+        (0..10).find(|_| {
+            closing.exchanged(exchanged);
+            let closed = closing.round_ended(&slices, &BTreeSet::from([Origin(origin)]));
+            closed.get(&SLICE).is_some_and(|clock| {
+                clock.covers(Dot {
+                    origin: Origin(origin),
+                    counter: 1 << 60,
+                })
+            })
+        })
+    }
+
+    #[test]
+    fn an_origin_is_closed_after_three_rounds_in_which_nobody_uses_it() {
+        let mut closing = Closing::default();
+        assert_eq!(rounds(&mut closing, 7, &exchanged(1, 2), true), Some(3));
+        for in_use in [1, 2] {
+            assert_eq!(rounds(&mut closing, in_use, &exchanged(1, 2), true), None);
+        }
+        assert_eq!(rounds(&mut closing, 7, &exchanged(1, 2), false), None);
+    }
+
+    #[test]
+    fn all_begins_again_when_this_node_may_have_lost_a_record() {
+        let (mut closing, slices) = (
+            Closing::default(),
+            SliceClocks::from([(SLICE, Arc::default())]),
+        );
+        let awaited = BTreeSet::from([Origin(7)]);
+        for own in 1..20 {
+            closing.exchanged(&exchanged(own / 3, 90));
+            assert_eq!(closing.round_ended(&slices, &awaited), SliceClocks::new());
+        }
+    }
+}

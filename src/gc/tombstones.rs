@@ -1,0 +1,271 @@
+//! When an owner may forget the record of a deleted key, and ghosts (REPLICATION.md, sections 3 and 5).
+//!
+//! ```text
+//!   floor ── a write's life ──► no fallback has a record ── an exchange with each owner ──► forgettable
+//! ```
+//!
+//! The floor alone proves that every owner has seen the delete. A record also remembers the ids of the writes that
+//! it has replaced, against other attempts of theirs, which no clock knows. Such an attempt is in flight for a
+//! limited time, or a fallback holds it, or an owner does: the three steps rule them out, in this order.
+
+mod waits;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use super::watermark::{SliceClocks, floors};
+use crate::failpoints::{self, PlantedBug};
+use crate::node::NodeId;
+use crate::repair::Exchanged;
+use crate::store::{SliceId, StoredKey};
+use crate::time::Moment;
+use crate::version::Record;
+
+pub use waits::KeptTombstone;
+
+/// The steps from a floor to what may be forgotten. A peer that is away holds them up.
+#[derive(Debug)]
+pub struct Forgetting {
+    /// The longest time in which an attempt of a write, or a message with its record, is still taken.
+    write_life: Duration,
+    peers: BTreeSet<NodeId>,
+    /// The last clocks of each peer.
+    reported: BTreeMap<NodeId, SliceClocks>,
+    /// The slices of which each peer had records in place of an owner.
+    stands_in: BTreeMap<NodeId, BTreeSet<SliceId>>,
+    /// The floors of the slices that have passed all steps so far.
+    candidates: SliceClocks,
+    step: Step,
+}
+
+#[derive(Debug)]
+enum Step {
+    /// Attempts of the covered writes may be in flight.
+    Aging(Moment),
+    /// These peers have not said since which slices they hold records for.
+    Asking(BTreeSet<NodeId>),
+    /// There was no exchange with these peers since.
+    Exchanging(BTreeSet<NodeId>),
+}
+
+impl Forgetting {
+    /// Nothing may be forgotten yet.
+    pub fn new(write_life: Duration, peers: impl IntoIterator<Item = NodeId>) -> Self {
+        Self {
+            write_life,
+            peers: peers.into_iter().collect(),
+            reported: BTreeMap::new(),
+            stands_in: BTreeMap::new(),
+            candidates: SliceClocks::new(),
+            step: Step::Aging(Moment::default()),
+        }
+    }
+
+    /// Takes the end of an exchange that began at `began`; `others` names the other owners of a slice. If it was the
+    /// last one of all steps, returns for each slice the clock at or below which a record without values may go.
+    pub fn exchanged(
+        &mut self,
+        peer: NodeId,
+        began: Moment,
+        exchanged: Exchanged,
+        others: &dyn Fn(SliceId) -> Vec<NodeId>,
+    ) -> Option<SliceClocks> {
+        let mut forgettable = None;
+        let ignores = [
+            PlantedBug::ForgetWithoutTheAway,
+            PlantedBug::ForgetByTime,
+            PlantedBug::CloseWithoutTheAway,
+        ];
+        let ignores = ignores.into_iter().any(failpoints::is_planted);
+        if let Step::Aging(until) = self.step
+            && began >= until
+            && !self.candidates.is_empty()
+        {
+            self.step = Step::Asking(self.peers.clone());
+        }
+        let candidates = &mut self.candidates;
+        match &mut self.step {
+            Step::Aging(_) => {}
+            Step::Asking(left) => {
+                candidates.retain(|slice, _| !exchanged.stands_in.contains(slice));
+                left.remove(&peer);
+                if left.is_empty() || ignores {
+                    self.step = Step::Exchanging(self.peers.clone());
+                }
+            }
+            Step::Exchanging(left) => {
+                let Exchanged {
+                    clocks, complete, ..
+                } = &exchanged;
+                candidates
+                    .retain(|slice, _| !clocks.contains_key(slice) || complete.contains_key(slice));
+                left.remove(&peer);
+                if left.is_empty() || ignores {
+                    forgettable = Some(std::mem::take(candidates));
+                }
+            }
+        }
+        self.reported.insert(peer, exchanged.clocks);
+        self.stands_in.insert(peer, exchanged.stands_in);
+        if self.candidates.is_empty() {
+            self.candidates = floors(&exchanged.own, &self.reported, others);
+            self.step = Step::Aging(began.after(self.write_life));
+        }
+        forgettable
+    }
+}
+
+/// Whether a checked record may go.
+pub(crate) fn is_forgettable(forgettable: &SliceClocks, key: &StoredKey, record: &Bytes) -> bool {
+    let clock = forgettable.get(&key.slice());
+    clock
+        .filter(|_| !Record::is_plain(record))
+        .is_some_and(|clock| {
+            let record = Record::decode_unchecked(record);
+            record.is_ok_and(|record| record.is_settled(|dot| clock.covers(dot)))
+        })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::SliceClock;
+    use super::*;
+    use crate::key::PartitionId;
+    use crate::message::client::TombstoneWait;
+    use crate::version::{Dot, History, Origin};
+
+    const SLICE: SliceId = SliceId {
+        partition: PartitionId(1),
+        n: 3,
+    };
+
+    const LIFE: Duration = Duration::from_secs(60);
+
+    fn clocks(counter: u64) -> SliceClocks {
+        let (origin, mut clock) = (Origin(1), SliceClock::default());
+        clock.cover(Dot { origin, counter });
+        SliceClocks::from([(SLICE, clock.into())])
+    }
+
+    /// An exchange in which both nodes have processed as much, and this one has got everything.
+    fn exchanged(counter: u64) -> Exchanged {
+        Exchanged {
+            own: clocks(counter),
+            clocks: clocks(counter),
+            complete: clocks(counter),
+            knows_all: true,
+            ..Exchanged::default()
+        }
+    }
+
+    /// A node with two peers, and the second in which the next exchange begins.
+    struct Node(Forgetting, u64);
+
+    impl Node {
+        fn new() -> Self {
+            Self(Forgetting::new(LIFE, [NodeId(2), NodeId(3)]), 0)
+        }
+
+        fn exchange(&mut self, peer: u64, exchanged: Exchanged) -> Option<SliceClocks> {
+            self.1 += 10;
+            let began = Moment::default().after(Duration::from_secs(self.1));
+            let others = |_| vec![NodeId(2), NodeId(3)];
+            self.0.exchanged(NodeId(peer), began, exchanged, &others)
+        }
+
+        /// Exchanges with both peers in turn, until something may be forgotten.
+        fn rounds(&mut self, exchanged: &Exchanged) -> Option<(usize, SliceClocks)> {
+            (1..40).find_map(|round| {
+                let peer = 2 + round as u64 % 2;
+                let forgettable = self.exchange(peer, exchanged.clone())?;
+                Some((round, forgettable))
+            })
+        }
+    }
+
+    #[test]
+    fn a_delete_may_go_after_the_life_of_a_write_and_two_exchanges_with_each_peer() {
+        let mut node = Node::new();
+        assert_eq!(node.exchange(2, exchanged(7)), None, "3 has not reported");
+        // The floor of the second exchange, six until it has aged, two to ask, and two more.
+        assert_eq!(node.rounds(&exchanged(7)), Some((10, clocks(7))));
+    }
+
+    #[test]
+    fn a_peer_that_is_away_holds_everything_up() {
+        let mut node = Node::new();
+        node.exchange(3, exchanged(7));
+        let alone = (0..40).find_map(|_| node.exchange(2, exchanged(9)));
+        assert_eq!(alone, None);
+        let (_, forgettable) = node.rounds(&exchanged(9)).expect("it is back");
+        assert_eq!(forgettable, clocks(7), "what it had reported before");
+    }
+
+    #[test]
+    fn a_slice_waits_while_a_fallback_has_records_or_an_exchange_is_not_complete() {
+        let stands_in = Exchanged {
+            stands_in: BTreeSet::from([SLICE]),
+            ..exchanged(7)
+        };
+        let partial = Exchanged {
+            complete: SliceClocks::new(),
+            ..exchanged(7)
+        };
+        for held_up in [stands_in, partial] {
+            let mut node = Node::new();
+            assert_eq!(node.rounds(&held_up), None);
+            assert!(node.rounds(&exchanged(7)).is_some());
+        }
+    }
+
+    #[test]
+    fn a_tombstone_names_each_step_that_it_waits_for() {
+        let (mut node, mut history) = (Node::new(), History::new());
+        let dot = Dot {
+            origin: Origin(1),
+            counter: 7,
+        };
+        history.insert(dot);
+        let tombstone = KeptTombstone {
+            node: NodeId(1),
+            others: vec![NodeId(2), NodeId(3)],
+            slice: SLICE,
+            clock: SliceClock::clone(&clocks(7)[&SLICE]),
+            history,
+        };
+        let waits = |node: &Node, forgettable| {
+            let now = Moment::default().after(Duration::from_secs(node.1));
+            node.0.waits_of(&tombstone, &clocks(forgettable), now)
+        };
+        node.exchange(2, exchanged(7));
+        node.exchange(3, exchanged(5));
+        let (owner, counter) = (NodeId(3), 5);
+        assert_eq!(
+            waits(&node, 0),
+            [TombstoneWait::Clock {
+                owner,
+                dot,
+                counter
+            }]
+        );
+        let stands_in = BTreeSet::from([SLICE]);
+        node.exchange(
+            3,
+            Exchanged {
+                stands_in,
+                ..exchanged(7)
+            },
+        );
+        assert_eq!(waits(&node, 0), [TombstoneWait::Fallback { node: owner }]);
+        node.exchange(3, exchanged(7));
+        assert_eq!(
+            waits(&node, 0),
+            [TombstoneWait::WriteLife { left_ms: 40_000 }]
+        );
+        (0..4).for_each(|_| _ = node.exchange(2, exchanged(7)));
+        assert_eq!(waits(&node, 0), [TombstoneWait::Comparison { peer: owner }]);
+        assert_eq!(waits(&node, 7), [TombstoneWait::Scrub]);
+    }
+}

@@ -1,0 +1,92 @@
+//! What a tombstone waits for, as operators are told.
+
+use std::iter;
+
+use super::{Forgetting, Step};
+use crate::gc::{SliceClock, SliceClocks};
+use crate::message::client::TombstoneWait;
+use crate::node::NodeId;
+use crate::store::SliceId;
+use crate::time::Moment;
+use crate::version::History;
+
+/// A tombstone in the store of an owner.
+#[derive(Debug)]
+pub struct KeptTombstone {
+    /// The owner.
+    pub node: NodeId,
+    /// The other owners.
+    pub others: Vec<NodeId>,
+    /// The slice of its key.
+    pub slice: SliceId,
+    /// The owner's clock of the slice.
+    pub clock: SliceClock,
+    /// The dots of the record.
+    pub history: History,
+}
+
+impl Forgetting {
+    /// The reasons of the first step that a tombstone has not passed; at least one.
+    pub fn waits_of(
+        &self,
+        tombstone: &KeptTombstone,
+        forgettable: &SliceClocks,
+        now: Moment,
+    ) -> Vec<TombstoneWait> {
+        let clock = forgettable.get(&tombstone.slice);
+        if clock.is_some_and(|clock| tombstone.history.is_within(|dot| clock.covers(dot))) {
+            return vec![TombstoneWait::Scrub];
+        }
+        let steps = [
+            self.clocks_below(tombstone),
+            self.fallbacks(tombstone.slice),
+            self.step_waits(now),
+        ];
+        let first = steps.into_iter().find(|waits| !waits.is_empty());
+        // A node without peers goes on at its next round.
+        first.unwrap_or_else(|| vec![TombstoneWait::WriteLife { left_ms: 0 }])
+    }
+
+    fn clocks_below(&self, tombstone: &KeptTombstone) -> Vec<TombstoneWait> {
+        let unknown = SliceClock::default();
+        let reported = |owner: &NodeId| Some(&**self.reported.get(owner)?.get(&tombstone.slice)?);
+        let others = tombstone.others.iter();
+        let others = others.map(|owner| (*owner, reported(owner).unwrap_or(&unknown)));
+        let clocks = iter::once((tombstone.node, &tombstone.clock)).chain(others);
+        let below = clocks.filter_map(|(owner, clock)| {
+            let dot = tombstone.history.beyond(|dot| clock.covers(dot)).next()?;
+            let counter = clock.up_to(dot.origin);
+            Some(TombstoneWait::Clock {
+                owner,
+                dot,
+                counter,
+            })
+        });
+        below.collect()
+    }
+
+    fn fallbacks(&self, slice: SliceId) -> Vec<TombstoneWait> {
+        let holding = self
+            .stands_in
+            .iter()
+            .filter(|(_, slices)| slices.contains(&slice));
+        holding
+            .map(|(&node, _)| TombstoneWait::Fallback { node })
+            .collect()
+    }
+
+    fn step_waits(&self, now: Moment) -> Vec<TombstoneWait> {
+        let peers = match &self.step {
+            Step::Aging(until) if now < *until => {
+                let left_ms = until.since(now).as_millis() as u64;
+                return vec![TombstoneWait::WriteLife { left_ms }];
+            }
+            Step::Aging(_) => &self.peers,
+            Step::Asking(left) | Step::Exchanging(left) => left,
+        };
+        peers
+            .iter()
+            .map(|&peer| TombstoneWait::Comparison { peer })
+            .collect()
+    }
+}

@@ -1,0 +1,18 @@
+//! Hinted handoff (the Dynamo paper, 4.6; REPLICATION.md, section 7): the stats and the quota of a node's hints.
+//!
+//! ```text
+//!   stored hints ─► HintSurvey ─► HintCounts ─► HintRoom ─► replicas: a hint, or a dirty slice
+//!                                    └─► HintLedger ◄─ deliveries
+//! ```
+//!
+//! The replicas write the hints, and `coordination/handoff.rs` delivers one record.
+
+mod counts;
+mod quota;
+mod scan;
+mod stats;
+
+pub use counts::{HintCounts, OwnerHints};
+pub use quota::{HintBounds, HintRoom};
+pub use scan::HintSurvey;
+pub use stats::HintLedger;

@@ -1,0 +1,423 @@
+//! The way down from the roots that differ to the records that differ.
+
+use std::collections::BTreeSet;
+
+use crate::failpoints::{self, PlantedBug};
+use crate::limits::TREE_NODES_MAX;
+use crate::merkle::node::{CHILDREN, LEAVES};
+use crate::merkle::{Sum, TreeNode};
+use crate::store::SliceId;
+
+/// Ranges of records whose read may time out one after the other: then the peer is overloaded, and the rest
+/// waits for the next comparison.
+const TIMEOUTS_MAX: u32 = 8;
+
+/// The first level on which nodes are compared as a whole if one side has no record below them, as a new owner has not.
+/// The sums of all leaves of a slice take as many bytes as ten records of a kilobyte.
+const WHOLE_LEVEL: u8 = 3;
+
+/// The records of a slice from which its leaves are compared one by one, eight to a leaf: sums show a difference in a long
+/// leaf, and a parent would need all fingerprints.
+const LONG_LEAVES_FROM: u32 = 8 * LEAVES as u32;
+
+/// Nodes that differ between this node and a peer, of which the deepest come first: so their number stays
+/// small, however many records differ.
+#[derive(Clone, Debug, Default)]
+pub struct Descent {
+    differing: Vec<TreeNode>,
+    /// Nodes whose records are compared one by one: leaves that could not be compared together, and nodes below which
+    /// nothing is known.
+    alone: Vec<TreeNode>,
+    /// Leaves that could not be compared at all.
+    unread: u64,
+    /// The slices of which this node may still lack a record.
+    incomplete: BTreeSet<SliceId>,
+    /// Those of them of which it may lack a record that the peer can read.
+    behind: BTreeSet<SliceId>,
+    /// Timeouts since the last range that was compared.
+    timeouts: u32,
+    /// The slices with long leaves.
+    long: BTreeSet<SliceId>,
+}
+
+/// What the next nodes are.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Found {
+    /// Inner nodes, whose children have to be compared.
+    Inner(Vec<TreeNode>),
+    /// Nodes whose records have to be compared, in the order of their keys. They don't overlap.
+    Records(Vec<TreeNode>),
+    /// There are no more.
+    Nothing,
+}
+
+/// How the comparison of some records has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ended {
+    /// This node has all that the peer had.
+    Complete,
+    /// This node has all that the peer could read, and some of its records are corrupt.
+    Readable,
+    /// Some records could not be stored: the next comparison tries them again.
+    Partly,
+    /// One side could not read them.
+    Failed,
+    /// The peer did not reply in time.
+    TimedOut,
+}
+
+impl Descent {
+    /// A descent from those of the roots whose sums differ.
+    pub fn new(roots: &[TreeNode], here: &[Option<u64>], there: &[Option<u64>]) -> Self {
+        let mut descent = Self::default();
+        descent.add(roots.iter().copied(), here, there);
+        descent
+    }
+
+    /// Notes how many records each slice has.
+    #[must_use]
+    pub fn with_records(mut self, slices: impl Iterator<Item = (SliceId, u32)>) -> Self {
+        let long = slices.filter(|(_, records)| *records >= LONG_LEAVES_FROM);
+        self.long = long.map(|(slice, _)| slice).collect();
+        self
+    }
+
+    /// Takes the end of the comparison of these nodes. Each leaf of nodes that have failed together is tried
+    /// for itself, so that one bad block holds up nothing else. Returns false if the peer is overloaded.
+    #[must_use]
+    pub fn ended(&mut self, nodes: &[TreeNode], ended: Ended) -> bool {
+        self.timeouts = match ended {
+            Ended::Complete | Ended::Readable | Ended::Partly => 0,
+            Ended::Failed => self.timeouts,
+            Ended::TimedOut => self.timeouts + 1,
+        };
+        let is_alone = matches!(nodes, [leaf] if leaf.is_leaf());
+        match ended {
+            Ended::Complete => {}
+            Ended::Readable => self.incomplete.extend(nodes.iter().map(|node| node.slice)),
+            Ended::Partly => self.leave(nodes),
+            Ended::Failed | Ended::TimedOut if is_alone => {
+                self.unread += 1;
+                self.leave(nodes);
+            }
+            Ended::Failed | Ended::TimedOut => {
+                let leaves = nodes.iter().flat_map(|node| node.as_leaves());
+                self.alone.extend(leaves);
+            }
+        }
+        self.timeouts < TIMEOUTS_MAX
+    }
+
+    /// Leaves the slices of differing roots for a later comparison. Returns their number.
+    pub(super) fn defer(&mut self, defers: impl Fn(SliceId) -> bool) -> u64 {
+        let deferred: Vec<_> = self
+            .differing
+            .extract_if(.., |root| defers(root.slice))
+            .collect();
+        self.leave(&deferred);
+        deferred.len() as u64
+    }
+
+    fn leave(&mut self, nodes: &[TreeNode]) {
+        for node in nodes {
+            self.incomplete.insert(node.slice);
+            self.behind.insert(node.slice);
+        }
+    }
+
+    /// The slices of which this node may still lack a record.
+    pub fn incomplete(&self) -> &BTreeSet<SliceId> {
+        &self.incomplete
+    }
+
+    /// The slices of which this node may lack a record that the peer can read.
+    pub fn behind(&self) -> &BTreeSet<SliceId> {
+        &self.behind
+    }
+
+    /// Leaves that could not be compared.
+    pub fn unread(&self) -> u64 {
+        self.unread
+    }
+
+    /// Takes the next nodes, of leaves no more than `leaves_max`.
+    pub fn next(&mut self, leaves_max: usize) -> Found {
+        if let Some(leaf) = self.alone.pop() {
+            return Found::Records(vec![leaf]);
+        }
+        match self.differing.last().map(|last| last.is_leaf()) {
+            None => Found::Nothing,
+            Some(true) => Found::Records(self.take_leaves(leaves_max.max(1))),
+            Some(false) => Found::Inner(self.differing.split_off(self.run_start(TREE_NODES_MAX))),
+        }
+    }
+
+    /// The place from which the last nodes, at most `max`, are all leaves or all inner ones.
+    fn run_start(&self, max: usize) -> usize {
+        let is_leaf = self.differing.last().map(|last| last.is_leaf());
+        let last = self.differing.iter().rev().take(max);
+        let same = last.take_while(|node| Some(node.is_leaf()) == is_leaf);
+        self.differing.len() - same.count()
+    }
+
+    /// Takes the last leaves. A step ends between two of the widest nodes that fit it, and reads no wider one: else the
+    /// next step would read the same records again.
+    fn take_leaves(&mut self, max: usize) -> Vec<TreeNode> {
+        let width = usize::from(CHILDREN).pow(max.ilog(CHILDREN.into()));
+        let group = |node: &TreeNode| (node.slice, node.level, node.leaves().start / width);
+        let (left, run) = self.differing.split_at(self.run_start(max));
+        let cut = run
+            .iter()
+            .take_while(|leaf| left.last().map(group) == Some(group(leaf)));
+        let first = left.len() + cut.count().min(run.len() - 1);
+        gathered(self.differing.split_off(first), width, &self.long)
+    }
+
+    /// Takes the sums of the children of inner nodes, here and at the peer; `None` is unknown, and so
+    /// differs. Returns false if the peer has sent too few or too many.
+    #[must_use]
+    pub fn compare(
+        &mut self,
+        nodes: &[TreeNode],
+        here: &[Option<u64>],
+        there: &[Option<u64>],
+    ) -> bool {
+        let expected = nodes.len() * usize::from(CHILDREN);
+        if here.len() != expected || there.len() != expected {
+            return false;
+        }
+        let overlooks = failpoints::is_planted(PlantedBug::OverlookTheLastChild);
+        let is_unknown = |sums: &[Option<u64>]| sums.iter().all(Option::is_none);
+        let children = usize::from(CHILDREN);
+        let sums = here.chunks(children).zip(there.chunks(children));
+        for (node, (here, there)) in nodes.iter().zip(sums) {
+            // As after the loss of a tree: a way down to each leaf would take thousands of requests.
+            match is_unknown(here) || is_unknown(there) {
+                true => self.alone.push(*node),
+                false => self.add(node.children(), here, there),
+            }
+        }
+        if overlooks {
+            let is_last = |node: &TreeNode| node.index % CHILDREN == CHILDREN - 1;
+            self.differing.retain(|node| !is_last(node));
+        }
+        true
+    }
+
+    /// Adds the nodes whose sums differ.
+    fn add(
+        &mut self,
+        nodes: impl Iterator<Item = TreeNode>,
+        here: &[Option<u64>],
+        there: &[Option<u64>],
+    ) {
+        for (node, (here, there)) in nodes.zip(here.iter().zip(there)) {
+            let is_empty = [here, there].contains(&&Some(Sum::EMPTY));
+            match here.is_none() || here != there {
+                // Every record below it differs, so its sums would show nothing.
+                true if is_empty && node.level >= WHOLE_LEVEL => {
+                    self.differing.extend(node.as_leaves());
+                }
+                true => self.differing.push(node),
+                false => {}
+            }
+        }
+    }
+}
+
+/// Replaces leaves by their parents where half of the siblings differ: one read of a parent is cheaper than
+/// one of each leaf, and the fingerprints of a few more records cost little, unless the leaves are long. No parent has
+/// more leaves than `width_max`.
+fn gathered(mut nodes: Vec<TreeNode>, width_max: usize, long: &BTreeSet<SliceId>) -> Vec<TreeNode> {
+    nodes.sort_unstable();
+    let mut done: Vec<TreeNode> = Vec::new();
+    while !nodes.is_empty() {
+        let mut parents = Vec::new();
+        for siblings in nodes.chunk_by(|one, other| one.parent() == other.parent()) {
+            let needed = match long.contains(&siblings[0].slice) {
+                true => CHILDREN,
+                false => CHILDREN / 2,
+            };
+            let fits = |parent: &TreeNode| parent.leaves().len() <= width_max;
+            match siblings[0].parent().filter(fits) {
+                Some(parent) if siblings.len() >= usize::from(needed) => parents.push(parent),
+                _ => done.extend(siblings),
+            }
+        }
+        nodes = parents;
+    }
+    done.sort_unstable_by_key(|node| (node.slice, node.leaves().start, node.level));
+    if failpoints::is_planted(PlantedBug::PullOverlappingNodes) {
+        done.sort_unstable_by_key(|node| (node.slice, node.leaves().start, node.leaves().end));
+        return done;
+    }
+    // A node may lie within an ancestor that was taken for its other children.
+    done.dedup_by(|next, kept| !kept.is_before(*next));
+    done
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::key::PartitionId;
+    use crate::store::SliceId;
+
+    fn root(partition: u16) -> TreeNode {
+        let partition = PartitionId(partition);
+        TreeNode::root(SliceId { partition, n: 3 })
+    }
+
+    /// The leaves found where these differ, and the number of sums that were compared.
+    fn found(differing: &[TreeNode]) -> (Vec<TreeNode>, usize) {
+        let is_above = |node: &TreeNode, leaf: &TreeNode| {
+            let inside = node.leaves().contains(&usize::from(leaf.index));
+            node.slice == leaf.slice && inside
+        };
+        let differs = |node: &TreeNode| differing.iter().any(|leaf| is_above(node, leaf));
+        let (mut leaves, mut compared) = (Vec::new(), 0);
+        let roots: Vec<_> = (0..8).map(root).collect();
+        let there = roots.iter().map(|root| Some(1 + u64::from(differs(root))));
+        let mut descent = Descent::new(&roots, &[Some(1); 8], &there.collect::<Vec<_>>());
+        loop {
+            match descent.next(usize::MAX) {
+                Found::Nothing => return (leaves, compared),
+                Found::Records(found) => leaves.extend(found),
+                Found::Inner(nodes) => {
+                    let children = nodes.iter().flat_map(|node| node.children());
+                    let there = children.map(|child| Some(1 + u64::from(differs(&child))));
+                    let there: Vec<_> = there.collect();
+                    compared += there.len();
+                    assert!(descent.compare(&nodes, &vec![Some(1); there.len()], &there));
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn only_leaves_that_differ_are_found() {
+        let leaf = |partition, leaf| TreeNode::leaf(root(partition).slice, leaf);
+        assert_eq!(found(&[]), (vec![], 0));
+        assert_eq!(found(&[leaf(3, 700)]), (vec![leaf(3, 700)], 20));
+        let (mut leaves, _) = found(&[leaf(0, 0), leaf(7, 1023), leaf(7, 0)]);
+        leaves.sort_unstable();
+        assert_eq!(leaves, [leaf(0, 0), leaf(7, 0), leaf(7, 1023)]);
+    }
+
+    #[test]
+    fn a_slice_whose_tree_is_unknown_is_compared_at_once() {
+        let four = usize::from(CHILDREN);
+        for (here, there) in [(None, Some(1)), (Some(1), None)] {
+            let mut descent = Descent::new(&[root(3)], &[here], &[there]);
+            assert_eq!(descent.next(256), Found::Inner(vec![root(3)]));
+            assert!(descent.compare(&[root(3)], &vec![here; four], &vec![there; four]));
+            assert_eq!(descent.next(256), Found::Records(vec![root(3)]));
+            assert_eq!(descent.next(256), Found::Nothing);
+        }
+    }
+
+    #[test]
+    fn the_nodes_in_memory_stay_few_if_everything_differs() {
+        let roots: Vec<_> = (0..256).map(root).collect();
+        let mut descent = Descent::new(&roots, &[Some(1); 256], &[Some(2); 256]);
+        let mut most = 0;
+        loop {
+            match descent.next(256) {
+                Found::Nothing => break,
+                Found::Records(nodes) => assert_eq!(nodes.len(), 1, "a quarter of a slice"),
+                Found::Inner(nodes) => {
+                    let sums = nodes.len() * usize::from(CHILDREN);
+                    assert!(descent.compare(&nodes, &vec![Some(1); sums], &vec![Some(2); sums]));
+                }
+            }
+            most = most.max(descent.differing.len());
+        }
+        assert!(most <= 5 * TREE_NODES_MAX * usize::from(CHILDREN), "{most}");
+    }
+
+    #[test]
+    fn a_new_owner_needs_the_sums_of_no_leaf() {
+        let mut descent = Descent::new(&[root(3)], &[Some(Sum::EMPTY)], &[Some(1)]);
+        let (mut compared, mut leaves) = (0, 0);
+        loop {
+            match descent.next(256) {
+                Found::Nothing => break,
+                Found::Records(nodes) => leaves += nodes[0].leaves().len(),
+                Found::Inner(nodes) => {
+                    let sums = nodes.len() * usize::from(CHILDREN);
+                    compared += sums;
+                    let (here, there) = (vec![Some(Sum::EMPTY); sums], vec![Some(1); sums]);
+                    assert!(descent.compare(&nodes, &here, &there));
+                }
+            }
+        }
+        assert_eq!((compared, leaves), (4 + 16 + 64, 1024));
+    }
+
+    #[test]
+    fn steps_of_any_size_read_each_leaf_of_a_slice_once() {
+        for max in [1, 3, 17, 40, 89, 200, 256] {
+            let mut descent = Descent {
+                differing: root(3).as_leaves().collect(),
+                ..Descent::default()
+            };
+            let mut read = Vec::new();
+            while let Found::Records(nodes) = descent.next(max) {
+                let before = read.len();
+                read.extend(nodes.iter().flat_map(|node| node.leaves()));
+                assert!(nodes.len() <= 3 && read.len() - before <= max, "{nodes:?}");
+            }
+            read.sort_unstable();
+            assert_eq!(read, Vec::from_iter(0..1024), "steps of {max}");
+        }
+    }
+
+    #[test]
+    fn leaves_give_way_to_a_parent_of_which_half_differs() {
+        let slice = root(3).slice;
+        let leaf = |index| TreeNode::leaf(slice, index);
+        let parent = |leaf: TreeNode| leaf.parent().unwrap();
+        let (short, long) = (BTreeSet::new(), BTreeSet::from([slice]));
+        assert_eq!(
+            gathered(vec![leaf(9), leaf(2)], 1024, &short),
+            [leaf(2), leaf(9)]
+        );
+        let three = vec![leaf(900), leaf(8), leaf(11)];
+        assert_eq!(
+            gathered(three.clone(), 1024, &short),
+            [parent(leaf(8)), leaf(900)]
+        );
+        assert_eq!(gathered(three, 1024, &long), [leaf(8), leaf(11), leaf(900)]);
+        for long in [short, long] {
+            let all = (0..1024).map(leaf).collect();
+            assert_eq!(gathered(all, 1024, &long), [root(3)]);
+        }
+    }
+
+    #[test]
+    fn nodes_that_fail_together_are_tried_one_by_one() {
+        let mut descent = Descent::default();
+        let leaf = |index| TreeNode::leaf(root(3).slice, index);
+        let parent = leaf(0).parent().unwrap();
+        assert!(descent.ended(&[parent, leaf(9)], Ended::Failed));
+        let expected = [9, 3, 2, 1, 0].map(|index| Found::Records(vec![leaf(index)]));
+        assert_eq!(expected.clone().map(|_| descent.next(256)), expected);
+        assert!(descent.ended(&[leaf(9)], Ended::Failed));
+        assert_eq!((descent.next(256), descent.unread()), (Found::Nothing, 1));
+    }
+
+    #[test]
+    fn any_number_of_bad_leaves_is_passed_but_not_a_peer_that_stays_silent() {
+        let (mut descent, leaf) = (Descent::default(), [TreeNode::leaf(root(3).slice, 9)]);
+        assert!((0..1000).all(|_| descent.ended(&leaf, Ended::Failed)));
+        assert!((1..TIMEOUTS_MAX).all(|_| descent.ended(&leaf, Ended::TimedOut)));
+        assert!(descent.ended(&leaf, Ended::Complete));
+        assert!((1..TIMEOUTS_MAX).all(|_| descent.ended(&leaf, Ended::TimedOut)));
+        assert!(!descent.ended(&leaf, Ended::TimedOut));
+    }
+
+    #[test]
+    fn a_wrong_number_of_sums_is_refused() {
+        let mut descent = Descent::default();
+        assert!(!descent.compare(&[root(0)], &[Some(0); 4], &[Some(0); 3]));
+    }
+}

@@ -1,0 +1,282 @@
+//! One direction of an exchange: a node pulls what a peer has, and then joins the clock that the peer had at the
+//! start (REPLICATION.md, section 5, rule b).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use super::numbered::{number, numbered};
+use super::{Descent, PullError};
+use crate::gc::{SliceClock, SliceClocks};
+use crate::layout::View;
+use crate::merkle::{Sum, TreeNode};
+use crate::message::hello::StoreState;
+use crate::message::tree::{TreeChildrenRead, TreeRootsRead};
+use crate::store::SliceId;
+use crate::time::WallTime;
+use crate::version::Origin;
+
+impl TreeRootsRead {
+    /// The reply with these slices: their sums and clocks.
+    pub fn new(
+        (as_of, state, view): (WallTime, StoreState, View),
+        opening: u64,
+        origins: Vec<Origin>,
+        slices: Vec<(SliceId, Option<Sum>, SliceClock)>,
+        stands_in: Vec<SliceId>,
+    ) -> Self {
+        let mut clocks: Vec<SliceClock> = Vec::new();
+        let slices = slices.into_iter().map(|(slice, sum, clock)| {
+            let sum = sum.map(|sum| (sum.short(), sum.records));
+            (slice, sum, number(clock, &mut clocks))
+        });
+        Self {
+            as_of,
+            state,
+            view,
+            opening,
+            origins,
+            slices: slices.collect(),
+            clocks,
+            stands_in,
+        }
+    }
+}
+
+/// An exchange in progress.
+#[derive(Clone, Debug)]
+pub struct Exchange {
+    /// The peer's time before it read its trees.
+    pub as_of: WallTime,
+    /// Changes when the peer may have lost a record: then its records prove nothing of its clocks.
+    pub opening: u64,
+    /// The way down to the records that differ.
+    pub descent: Descent,
+    /// The origins of this node's shards: another one may have lost a record since.
+    pub own_origins: Vec<Origin>,
+    /// Whether the peer has first written its queued records, as it does for a store that rebuilds.
+    pub includes_queued: bool,
+    origins: Vec<Origin>,
+    own: SliceClocks,
+    clocks: SliceClocks,
+    /// The records of both nodes by slice.
+    records: BTreeMap<SliceId, (u32, u32)>,
+    /// The records of this node in all its slices.
+    own_records: u64,
+    stands_in: BTreeSet<SliceId>,
+    knows_all: bool,
+    source: (StoreState, View),
+}
+
+/// What an exchange has shown.
+#[derive(Clone, Debug, Default)]
+pub struct Exchanged {
+    /// The origins of this node's shards at the start.
+    pub own_origins: Vec<Origin>,
+    /// Those of the peer's shards.
+    pub origins: Vec<Origin>,
+    /// The clocks of this node at the start.
+    pub own: SliceClocks,
+    /// Those of the peer, for the slices that both own.
+    pub clocks: SliceClocks,
+    /// Of these, the slices of which this node has every record that the peer had.
+    pub complete: SliceClocks,
+    /// The slices of which this node has every record that the peer could read.
+    pub readable: BTreeSet<SliceId>,
+    /// The slices of this node for which the peer holds records in place of an owner.
+    pub stands_in: BTreeSet<SliceId>,
+    /// False if the peer knows slices of buckets that are unknown here.
+    pub knows_all: bool,
+    /// Whether the peer has first written its queued records.
+    pub includes_queued: bool,
+    /// Whether the peer's store may lack writes.
+    pub state: StoreState,
+    /// The peer's view of the layout, from before it read its trees.
+    pub view: View,
+}
+
+impl Exchange {
+    /// Begins with the reply of a peer, and the sums and clocks of the slices that this node owns.
+    pub fn new(
+        there: TreeRootsRead,
+        here: Vec<(SliceId, Option<Sum>, SliceClock)>,
+        own_origins: Vec<Origin>,
+    ) -> Self {
+        let clocks: Vec<_> = there.clocks.into_iter().map(Arc::new).collect();
+        let sums: BTreeMap<_, _> = here.iter().map(|(slice, sum, _)| (*slice, *sum)).collect();
+        let named = there.slices.len();
+        let slices = there.slices.into_iter();
+        let shared: Vec<_> = slices
+            .filter(|(slice, _, _)| sums.contains_key(slice))
+            .collect();
+        let roots: Vec<_> = shared
+            .iter()
+            .map(|(slice, _, _)| TreeNode::root(*slice))
+            .collect();
+        let own = shared.iter().map(|(slice, _, _)| sums[slice]);
+        let theirs = shared.iter().map(|(_, sum, _)| *sum);
+        let records = own.clone().zip(theirs.clone()).map(|(own, theirs)| {
+            let theirs = theirs.map_or(0, |(_, records)| records);
+            (own.map_or(0, |own| own.records), theirs)
+        });
+        let records: BTreeMap<_, _> = shared
+            .iter()
+            .map(|(slice, ..)| *slice)
+            .zip(records)
+            .collect();
+        let most = records
+            .iter()
+            .map(|(slice, (own, theirs))| (*slice, *own.max(theirs)));
+        let own: Vec<_> = own.map(|sum| sum.map(Sum::short)).collect();
+        let theirs: Vec<_> = theirs.map(|sum| sum.map(|(sum, _)| sum)).collect();
+        let of_peer = shared
+            .iter()
+            .map(|(slice, _, number)| (*slice, numbered(*number, &clocks)));
+        let here = here.into_iter();
+        Self {
+            as_of: there.as_of,
+            opening: there.opening,
+            own_origins,
+            includes_queued: false,
+            origins: there.origins,
+            descent: Descent::new(&roots, &own, &theirs).with_records(most),
+            records,
+            own_records: sums
+                .values()
+                .flatten()
+                .map(|sum| u64::from(sum.records))
+                .sum(),
+            clocks: of_peer.collect(),
+            own: here
+                .map(|(slice, _, clock)| (slice, Arc::new(clock)))
+                .collect(),
+            stands_in: there.stands_in.into_iter().collect(),
+            knows_all: shared.len() == named,
+            source: (there.state, there.view),
+        }
+    }
+
+    /// Leaves out the slices that the peer takes over and still lacks a tenth of: this node would read its records only
+    /// to find that the peer has none of them. They count as incomplete. Returns their number.
+    pub fn defer_copies(&mut self, takes_over: impl Fn(SliceId) -> bool) -> u64 {
+        let is_behind = |&(own, theirs): &(u32, u32)| theirs < own - own / 10;
+        let defers = |slice| self.records.get(&slice).is_some_and(is_behind) && takes_over(slice);
+        self.descent.defer(defers)
+    }
+
+    /// Takes the sums of children, as [`Descent::compare`] does. Fails if the peer may have lost a record since the
+    /// start: equal sums would no longer prove that this node has what the peer's clock covered.
+    pub fn compare(
+        &mut self,
+        nodes: &[TreeNode],
+        here: &[Option<u64>],
+        there: &TreeChildrenRead,
+    ) -> Result<bool, PullError> {
+        match there.opening == self.opening {
+            true => Ok(self.descent.compare(nodes, here, &there.sums)),
+            false => Err(PullError::Reopened),
+        }
+    }
+
+    /// The clock that the peer had for a slice.
+    pub fn clock(&self, slice: SliceId) -> Arc<SliceClock> {
+        self.clocks.get(&slice).cloned().unwrap_or_default()
+    }
+
+    /// The numbers of records that this node and the peer had in a slice.
+    pub fn records(&self, slice: SliceId) -> (u64, u64) {
+        let (own, theirs) = self.records.get(&slice).copied().unwrap_or_default();
+        (own.into(), theirs.into())
+    }
+
+    /// The records that this node had, and those that it would have if all its slices were as full as the peer's.
+    /// `None` if they share no slice.
+    pub fn all_records(&self) -> Option<(u64, u64)> {
+        let theirs: u64 = self
+            .records
+            .values()
+            .map(|(_, theirs)| u64::from(*theirs))
+            .sum();
+        let all = theirs
+            .saturating_mul(self.own.len() as u64)
+            .checked_div(self.records.len() as u64)?;
+        Some((self.own_records, all))
+    }
+
+    /// The clock that this node had for a slice.
+    pub fn own_clock(&self, slice: SliceId) -> Arc<SliceClock> {
+        self.own.get(&slice).cloned().unwrap_or_default()
+    }
+
+    /// Ends the exchange.
+    pub fn finish(self) -> Exchanged {
+        let incomplete = self.descent.incomplete();
+        let mut complete = self.clocks.clone();
+        complete.retain(|slice, _| !incomplete.contains(slice));
+        let behind = self.descent.behind();
+        let readable = self.clocks.keys().filter(|slice| !behind.contains(slice));
+        Exchanged {
+            own_origins: self.own_origins,
+            origins: self.origins,
+            readable: readable.copied().collect(),
+            own: self.own,
+            clocks: self.clocks,
+            complete,
+            stands_in: self.stands_in,
+            knows_all: self.knows_all,
+            includes_queued: self.includes_queued,
+            state: self.source.0,
+            view: self.source.1,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::key::{KeyHash, PartitionId};
+    use crate::merkle::Fingerprint;
+    use crate::repair::Found;
+    use crate::version::Digest;
+
+    #[test]
+    fn sums_of_a_peer_that_has_reopened_void_the_exchange() {
+        let roots = TreeRootsRead::new(Default::default(), 7, vec![], vec![], vec![]);
+        let mut exchange = Exchange::new(roots, vec![], vec![]);
+        let mut compare = |opening| {
+            exchange.compare(
+                &[],
+                &[],
+                &TreeChildrenRead {
+                    sums: vec![],
+                    opening,
+                },
+            )
+        };
+        assert_eq!(compare(7), Ok(true));
+        assert_eq!(compare(8), Err(PullError::Reopened));
+    }
+
+    #[test]
+    fn a_slice_that_the_peer_still_copies_is_not_read_and_proves_nothing() {
+        let slice = |partition| SliceId {
+            partition: PartitionId(partition),
+            n: 3,
+        };
+        let with = |(partition, records)| {
+            let mut sum = Sum::default();
+            (0..records).for_each(|key| sum.add(Fingerprint::of(KeyHash(key), Digest([0; 16]))));
+            (slice(partition), Some(sum), SliceClock::default())
+        };
+        let theirs = (0..).zip([10, 95, 10]).map(with).collect();
+        let roots = TreeRootsRead::new(Default::default(), 7, vec![], theirs, vec![]);
+        let mut exchange = Exchange::new(roots, (0..).zip([100; 3]).map(with).collect(), vec![]);
+        assert_eq!(exchange.defer_copies(|taken| taken != slice(2)), 1);
+        let others = [slice(1), slice(2)];
+        assert_eq!(
+            exchange.descent.next(1),
+            Found::Inner(others.map(TreeNode::root).into())
+        );
+        let exchanged = exchange.finish();
+        assert!(exchanged.complete.keys().eq(&others) && exchanged.readable.iter().eq(&others));
+    }
+}

@@ -1,0 +1,28 @@
+//! Anti-entropy repair (the Dynamo paper, 4.7; REPLICATION.md, section 6), and the scrub.
+//!
+//! In an *exchange* one owner descends the Merkle trees of another, pulls the records that it lacks, and then joins the
+//! peer's slice clocks. Rebalancing and rebuilds copy records with the same exchange.
+
+mod contents;
+mod descent;
+mod exchange;
+mod known_records;
+mod numbered;
+mod proofs;
+mod pull_rounds;
+mod pulling;
+mod records_reply;
+mod schedule;
+mod scrub;
+mod set_sums;
+
+pub use contents::{Contents, ContentsRead};
+pub use descent::{Descent, Ended, Found};
+pub use exchange::{Exchange, Exchanged};
+pub use proofs::Proofs;
+pub use pull_rounds::{Detail, PullRounds};
+pub use pulling::{Doubtful, PullError, Pulling};
+pub use records_reply::RecordsReply;
+pub use schedule::{Compared, Comparisons};
+pub use scrub::{Scrub, Scrubbed};
+pub use set_sums::{Difference, SetSums};

@@ -1,0 +1,92 @@
+//! The time as of which a node has all that the other owners of a slice had.
+//!
+//! Under writes the trees of two owners are seldom equal at any instant. A complete exchange proves something else: the
+//! node has processed every write that the peer had at its start. If that holds for each pair of owners, they are
+//! equal in all writes from before the earliest of these starts.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::Exchanged;
+use crate::message::client::{RepairDescription, SliceProof};
+use crate::node::NodeId;
+use crate::store::SliceId;
+use crate::time::Moment;
+
+/// The start of the last complete exchange, by slice and peer.
+#[derive(Debug, Default)]
+pub struct Proofs(BTreeMap<(SliceId, NodeId), Moment>);
+
+impl Proofs {
+    /// Takes an exchange that began at `began`.
+    pub fn exchanged(&mut self, peer: NodeId, began: Moment, exchanged: &Exchanged) {
+        let slices = exchanged.complete.keys();
+        self.0.extend(slices.map(|slice| ((*slice, peer), began)));
+    }
+
+    /// The proof for a slice with these other owners.
+    pub fn of(&self, slice: SliceId, others: &[NodeId], now: Moment) -> SliceProof {
+        let earlier =
+            |earliest: Moment, peer: &NodeId| Some(earliest.min(*self.0.get(&(slice, *peer))?));
+        let earliest = others.iter().try_fold(now, earlier);
+        SliceProof {
+            partition: slice.partition.0,
+            n: slice.n,
+            owners: u8::try_from(others.len() + 1).unwrap_or(u8::MAX),
+            complete_ms: earliest.map(|began| now.since(began).as_millis() as u64),
+        }
+    }
+}
+
+impl RepairDescription {
+    /// Takes back the proofs of partitions that can't be read: their trees still count the damaged records.
+    #[must_use]
+    pub fn with_unreadable(mut self, partitions: &BTreeSet<u16>) -> Self {
+        for slice in &mut self.slices {
+            slice
+                .complete_ms
+                .take_if(|_| partitions.contains(&slice.partition));
+        }
+        self.unreadable = partitions.iter().copied().collect();
+        self
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::gc::SliceClocks;
+    use crate::key::PartitionId;
+
+    #[test]
+    fn a_slice_is_proven_by_the_oldest_of_the_last_complete_exchanges() {
+        let at = |seconds| Moment::default().after(Duration::from_secs(seconds));
+        let slice = SliceId {
+            partition: PartitionId(1),
+            n: 3,
+        };
+        let age = |proofs: &Proofs| {
+            proofs
+                .of(slice, &[NodeId(2), NodeId(3)], at(10))
+                .complete_ms
+        };
+        let clocks = SliceClocks::from([(slice, Default::default())]);
+        let partial = Exchanged {
+            clocks: clocks.clone(),
+            ..Exchanged::default()
+        };
+        let complete = Exchanged {
+            complete: clocks,
+            ..partial.clone()
+        };
+        let mut proofs = Proofs::default();
+        proofs.exchanged(NodeId(2), at(4), &complete);
+        assert_eq!(age(&proofs), None, "node 3 is missing");
+        proofs.exchanged(NodeId(3), at(6), &complete);
+        proofs.exchanged(NodeId(2), at(8), &partial);
+        assert_eq!(age(&proofs), Some(6000));
+        proofs.exchanged(NodeId(2), at(9), &complete);
+        assert_eq!(age(&proofs), Some(4000));
+    }
+}

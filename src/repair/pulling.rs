@@ -1,0 +1,191 @@
+//! A pull of the records that a node lacks, reply by reply.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::contents::to_bytes;
+use super::numbered::number;
+use super::{Contents, SetSums};
+use crate::failpoints::{self, PlantedBug};
+use crate::gc::SliceClock;
+use crate::limits::FINGERPRINTS_LEN_MAX;
+use crate::merkle::TreeNode;
+use crate::merkle::node::leaf_of;
+use crate::message::tree::{NodeContents, RecordsPull, RecordsPulled};
+use crate::store::StoredKey;
+
+/// A pull in progress.
+#[derive(Debug)]
+pub struct Pulling {
+    /// The peer's opening at the start of the exchange.
+    opening: u64,
+    is_whole: bool,
+    holds_back: bool,
+    nodes: Vec<Contents>,
+    after: Bytes,
+    /// Own records with a write that the peer has processed, by fingerprint. The peer has shown neither them nor
+    /// another record of their keys.
+    doubtful: BTreeMap<u64, StoredKey>,
+    /// Nodes of which the peer needs the fingerprints, since the sums differ in more than it can find.
+    unclear: BTreeSet<TreeNode>,
+}
+
+/// Why a pull has ended early.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum PullError {
+    /// The peer's records no longer prove what its clock says.
+    #[error("the peer may have lost a record since the exchange has begun")]
+    Reopened,
+    /// The reply goes back.
+    #[error("the peer has sent records of a range that it had sent before")]
+    SameRange,
+}
+
+/// What a pull has shown of the own records that the peer does not have.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Doubtful {
+    /// The peer lacks these keys though it has processed a write of them.
+    pub obsolete: Vec<StoredKey>,
+    /// Nodes whose sums differ in more than one record: they have to be pulled again with fingerprints.
+    pub unclear: BTreeSet<TreeNode>,
+    /// Leaves of which the peer has held back records: they have to be pulled again without a clock.
+    pub held_back: BTreeSet<TreeNode>,
+}
+
+impl Doubtful {
+    /// Adds what another pull has shown.
+    pub fn add(&mut self, mut other: Self) {
+        self.obsolete.append(&mut other.obsolete);
+        self.unclear.append(&mut other.unclear);
+        self.held_back.append(&mut other.held_back);
+    }
+}
+
+impl Pulling {
+    /// A pull of an exchange that has begun with this opening of the peer.
+    pub fn new(opening: u64) -> Self {
+        Self {
+            opening,
+            is_whole: true,
+            holds_back: false,
+            nodes: Vec::new(),
+            after: Bytes::new(),
+            doubtful: BTreeMap::new(),
+            unclear: BTreeSet::new(),
+        }
+    }
+
+    /// Adds a node.
+    pub fn add(&mut self, mut contents: Contents) {
+        if contents.sums.is_none() {
+            self.doubtful.extend(std::mem::take(&mut contents.doubtful));
+        }
+        self.nodes.push(contents);
+    }
+
+    /// Whether it has as many fingerprints as a message takes.
+    pub fn is_full(&self) -> bool {
+        let sums = |node: &Contents| node.sums.map_or(0, |_| size_of::<SetSums>());
+        let len = |node: &Contents| node.fingerprints.len() * 8 + sums(node);
+        let lens = self.nodes.iter().map(len);
+        lens.sum::<usize>() >= FINGERPRINTS_LEN_MAX
+    }
+
+    /// The next request; nothing once all nodes are complete.
+    pub fn next(&self) -> Option<RecordsPull> {
+        let mut clocks: Vec<Arc<SliceClock>> = Vec::new();
+        let nodes = self.nodes.iter().map(|contents| NodeContents {
+            node: contents.node,
+            fingerprints: to_bytes(&contents.fingerprints),
+            sums: contents.sums,
+            clock: contents
+                .clock
+                .as_ref()
+                .map(|clock| number(Arc::clone(clock), &mut clocks)),
+        });
+        let nodes: Vec<_> = nodes.collect();
+        let clocks = clocks.iter().map(|clock| SliceClock::clone(clock));
+        (!nodes.is_empty()).then(|| RecordsPull {
+            nodes,
+            clocks: clocks.collect(),
+            after: self.after.clone(),
+        })
+    }
+
+    /// Takes the reply. After an error none of its records may be merged.
+    pub fn take(&mut self, pulled: &RecordsPulled, partition_bits: u8) -> Result<(), PullError> {
+        if pulled.opening != self.opening {
+            return Err(PullError::Reopened);
+        }
+        self.is_whole &= pulled.is_whole;
+        self.holds_back |= pulled.holds_back;
+        if !pulled.through.is_empty() && pulled.through <= self.after {
+            return Err(PullError::SameRange);
+        }
+        self.take_sums(&pulled.summed);
+        self.clear_up(pulled);
+        self.after = pulled.through.clone();
+        let is_left = |own: &Contents| {
+            let until = own.node.range(partition_bits).1;
+            !pulled.through.is_empty() && until > pulled.through
+        };
+        let (left, done): (Vec<_>, Vec<_>) = self.nodes.drain(..).partition(is_left);
+        if !failpoints::is_planted(PlantedBug::LoseTheCursor) {
+            self.nodes = left;
+        }
+        let unread = done.iter().filter(|own| own.sums.is_some());
+        self.unclear.extend(unread.map(|own| own.node));
+        Ok(())
+    }
+
+    /// Takes what the peer has found in the sums.
+    fn take_sums(&mut self, summed: &[Option<u64>]) {
+        let nodes = self.nodes.iter_mut().filter(|own| own.sums.is_some());
+        for (own, found) in nodes.zip(summed) {
+            if let Some(only_here) = found {
+                own.sums = None;
+                let doubtful = own.doubtful.drain(..);
+                let doubtful = doubtful.filter(|(own, _)| SetSums::residue(*own) == *only_here);
+                self.doubtful.extend(doubtful);
+            }
+        }
+    }
+
+    /// Takes those from the doubtful that the peer has as well, or another record of their keys.
+    fn clear_up(&mut self, pulled: &RecordsPulled) {
+        let named = self.nodes.iter().flat_map(|node| &node.fingerprints);
+        for (at, fingerprint) in named.enumerate() {
+            let bits = pulled.common.get(at / 8).copied().unwrap_or_default();
+            if bits >> (at % 8) & 1 == 1 {
+                self.doubtful.remove(fingerprint);
+            }
+        }
+        let sent: Vec<_> = pulled.records.iter().map(|(key, _)| key).collect();
+        self.doubtful
+            .retain(|_, key| sent.binary_search(&key.as_bytes()).is_err());
+    }
+
+    /// Whether the peer has sent every record that it had. Else it may have one that it could not read.
+    pub fn is_whole(&self) -> bool {
+        self.is_whole
+    }
+
+    /// The own records that the peer has not shown.
+    pub fn doubtful(self, partition_bits: u8) -> Doubtful {
+        let (keys, unclear) = (self.doubtful.into_values(), self.unclear);
+        let leaf =
+            |key: StoredKey| TreeNode::leaf(key.slice(), leaf_of(key.hash(), partition_bits));
+        let trusts = failpoints::is_planted(PlantedBug::TakeTheHeldBackForGone);
+        let (obsolete, held_back) = match self.holds_back && !trusts {
+            true => (Vec::new(), keys.map(leaf).collect()),
+            false => (keys.filter(|_| self.is_whole).collect(), BTreeSet::new()),
+        };
+        Doubtful {
+            obsolete,
+            unclear,
+            held_back,
+        }
+    }
+}

@@ -1,0 +1,291 @@
+//! The comparisons of a node: when and with whom the next one is, and how the last ones ended.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use crate::background::Delivered;
+use crate::message::client::{PeerComparisons, RepairChange, RepairDescription, SliceProof};
+use crate::node::NodeId;
+use crate::time::{Moment, WallTime};
+
+/// What a comparison has found.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Compared {
+    /// The time of the peer before it read its trees.
+    pub as_of: WallTime,
+    /// Nodes whose records were compared.
+    pub nodes: u64,
+    /// Own records in these nodes.
+    pub compared: u64,
+    /// Records that this node lacked.
+    pub records: u64,
+    /// Those that it could not store.
+    pub failed: u64,
+    /// Leaves whose records could not be read.
+    pub unread: u64,
+    /// Slices that were left out, since the peer still copies them.
+    pub deferred: u64,
+}
+
+impl Compared {
+    /// Why this node may still lack a record that the peer had.
+    fn shortfall(&self) -> Option<String> {
+        match (self.failed + self.unread, self.deferred) {
+            (0, 0) => None,
+            (0, slices) => Some(format!(
+                "{slices} slices wait until the peer has copied them"
+            )),
+            _ => Some(fault(self.failed, self.unread)),
+        }
+    }
+
+    /// Adds the outcome of a pull.
+    pub fn add(&mut self, pulled: Delivered) {
+        self.records += u64::from(pulled.tried);
+        self.failed += u64::from(pulled.tried.saturating_sub(pulled.delivered));
+    }
+}
+
+/// The comparisons since the node's start.
+#[derive(Debug)]
+pub struct Comparisons {
+    node: NodeId,
+    /// The time between two of them.
+    round: Duration,
+    peers: BTreeMap<NodeId, OfPeer>,
+    /// The last peer.
+    last: Option<NodeId>,
+    is_paused: bool,
+    /// Comparisons that begin without a pause.
+    at_once: usize,
+}
+
+#[derive(Debug, Default)]
+struct OfPeer {
+    complete: Option<Moment>,
+    /// The peer's time of the last complete one.
+    as_of: Option<WallTime>,
+    received: u64,
+    compared: u64,
+    error: Option<String>,
+}
+
+impl Comparisons {
+    /// None yet, of a node with these peers.
+    pub fn new(node: NodeId, round: Duration, peers: impl IntoIterator<Item = NodeId>) -> Self {
+        let peers = peers.into_iter();
+        Self {
+            node,
+            round,
+            peers: peers.map(|peer| (peer, OfPeer::default())).collect(),
+            last: None,
+            is_paused: false,
+            at_once: 0,
+        }
+    }
+
+    /// Takes the peers of now: new ones get their turn, and those that are gone get none.
+    pub fn peers_are(&mut self, peers: impl IntoIterator<Item = NodeId>) {
+        // A node that leaves is named twice: as a member, and as one that has departed.
+        let peers = BTreeSet::from_iter(peers).into_iter();
+        let mut known = std::mem::take(&mut self.peers);
+        self.peers = peers
+            .map(|peer| (peer, known.remove(&peer).unwrap_or_default()))
+            .collect();
+    }
+
+    /// Pauses them, resumes them, or lets one with each peer begin at once, paused or not.
+    pub fn change(&mut self, change: RepairChange) {
+        match change {
+            RepairChange::Pause => self.is_paused = true,
+            RepairChange::Resume => self.is_paused = false,
+            RepairChange::Now => self.at_once = self.peers.len(),
+        }
+    }
+
+    /// The time until the next one begins; `None` if they are paused.
+    pub fn wait(&self) -> Option<Duration> {
+        match self.at_once {
+            0 if self.is_paused => None,
+            0 => Some(self.round),
+            _ => Some(Duration::ZERO),
+        }
+    }
+
+    /// The peer of the next one: each in turn. `None` if there is no peer.
+    pub fn next_peer(&mut self) -> Option<NodeId> {
+        self.at_once = self.at_once.saturating_sub(1);
+        let behind = |peer: &&NodeId| self.last.is_none_or(|last| **peer > last);
+        let next = self.peers.keys().find(behind);
+        self.last = next.or_else(|| self.peers.keys().next()).copied();
+        self.last
+    }
+
+    /// The time of a peer up to which this node has everything that it had.
+    pub fn complete_as_of(&self, peer: NodeId) -> Option<WallTime> {
+        self.peers.get(&peer)?.as_of
+    }
+
+    /// Notes the end of the one that has begun at `started`.
+    pub fn ended(&mut self, peer: NodeId, started: Moment, outcome: Result<Compared, String>) {
+        let Some(of_peer) = self.peers.get_mut(&peer) else {
+            return;
+        };
+        let failed = match outcome {
+            Ok(found) => {
+                of_peer.received += found.records - found.failed;
+                of_peer.compared += found.compared;
+                let shortfall = found.shortfall();
+                if shortfall.is_none() {
+                    of_peer.as_of = Some(found.as_of);
+                }
+                shortfall
+            }
+            Err(error) => Some(error),
+        };
+        if failed.is_none() {
+            of_peer.complete = Some(started);
+        }
+        of_peer.error = failed;
+    }
+
+    /// The comparisons at this time, of a store that is complete, or new and lacks so many slices.
+    pub fn describe(
+        &self,
+        now: Moment,
+        missing_slices: Option<u64>,
+        slices: Vec<SliceProof>,
+    ) -> RepairDescription {
+        let of_peer = |(peer, of_peer): (&NodeId, &OfPeer)| PeerComparisons {
+            peer: *peer,
+            complete_ms: of_peer
+                .complete
+                .map(|started| now.since(started).as_millis() as u64),
+            received: of_peer.received,
+            compared: of_peer.compared,
+            error: of_peer.error.clone(),
+        };
+        RepairDescription {
+            node: self.node,
+            is_paused: self.is_paused,
+            is_new: missing_slices.is_some(),
+            missing_slices: missing_slices.unwrap_or(0),
+            slices,
+            unreadable: Vec::new(),
+            peers: self.peers.iter().map(of_peer).collect(),
+        }
+    }
+}
+
+/// What keeps a comparison from being complete. A damaged disk does until its files are gone.
+fn fault(failed: u64, unread: u64) -> String {
+    let advice = match unread {
+        0 => "",
+        _ => {
+            ": if that lasts, check the disks of both nodes, and let the one that is damaged start with an empty directory"
+        }
+    };
+    format!("{failed} records could not be stored, {unread} parts of the data not be read{advice}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ROUND: Duration = Duration::from_secs(10);
+
+    fn at(seconds: u64) -> Moment {
+        Moment::default().after(Duration::from_secs(seconds))
+    }
+
+    #[test]
+    fn every_peer_has_its_turn() {
+        let mut comparisons = Comparisons::new(NodeId(1), ROUND, [2, 3, 9].map(NodeId));
+        let turns: Vec<_> = (0..4).filter_map(|_| comparisons.next_peer()).collect();
+        assert_eq!(turns, [2, 3, 9, 2].map(NodeId));
+        assert_eq!(Comparisons::new(NodeId(1), ROUND, []).next_peer(), None);
+    }
+
+    #[test]
+    fn a_new_peer_gets_its_turn_and_the_others_keep_what_they_had() {
+        let mut comparisons = Comparisons::new(NodeId(1), ROUND, [2, 3].map(NodeId));
+        for peer in [2, 3] {
+            comparisons.ended(NodeId(peer), at(5), Ok(Compared::default()));
+        }
+        comparisons.peers_are([3, 4].map(NodeId));
+        comparisons.ended(NodeId(2), at(6), Ok(Compared::default()));
+        let described = comparisons
+            .describe(at(10), None, Vec::new())
+            .peers
+            .into_iter();
+        let described: Vec<_> = described.map(|own| (own.peer, own.complete_ms)).collect();
+        assert_eq!(described, [(NodeId(3), Some(5000)), (NodeId(4), None)]);
+        let turns: Vec<_> = (0..3).filter_map(|_| comparisons.next_peer()).collect();
+        assert_eq!(turns, [3, 4, 3].map(NodeId));
+    }
+
+    #[test]
+    fn a_pause_ends_with_a_resume_and_one_with_each_peer_may_begin_in_it() {
+        let mut comparisons = Comparisons::new(NodeId(1), ROUND, [2, 3].map(NodeId));
+        assert_eq!(comparisons.wait(), Some(ROUND));
+        comparisons.change(RepairChange::Pause);
+        assert_eq!(comparisons.wait(), None);
+        comparisons.change(RepairChange::Now);
+        for _ in 0..2 {
+            assert_eq!(comparisons.wait(), Some(Duration::ZERO));
+            comparisons.next_peer();
+        }
+        assert_eq!(comparisons.wait(), None);
+        comparisons.change(RepairChange::Resume);
+        assert_eq!(comparisons.wait(), Some(ROUND));
+    }
+
+    #[test]
+    fn a_failure_does_not_prove_anything() {
+        let mut comparisons = Comparisons::new(NodeId(1), ROUND, [NodeId(2)]);
+        let found = |failed| Compared {
+            as_of: WallTime(7),
+            nodes: 1,
+            compared: 9,
+            records: 5,
+            failed,
+            ..Compared::default()
+        };
+        let mut described = |outcome, started| {
+            comparisons.ended(NodeId(2), at(started), outcome);
+            let mut peers = comparisons.describe(at(10), None, Vec::new()).peers;
+            peers.remove(0)
+        };
+        let complete = described(Ok(found(0)), 4);
+        assert_eq!((complete.complete_ms, complete.received), (Some(6000), 5));
+        assert_eq!(complete.error, None);
+        let partly = described(Ok(found(2)), 6);
+        assert_eq!((partly.complete_ms, partly.received), (Some(6000), 8));
+        let expected =
+            Some("2 records could not be stored, 0 parts of the data not be read".to_owned());
+        assert_eq!(partly.error, expected);
+        let deferred = Compared {
+            deferred: 1,
+            ..found(0)
+        };
+        assert_eq!(described(Ok(deferred), 7).complete_ms, Some(6000));
+        let failed = described(Err("no reply".to_owned()), 8);
+        assert_eq!(failed.complete_ms, Some(6000));
+        assert_eq!(failed.error.as_deref(), Some("no reply"));
+    }
+
+    #[test]
+    fn a_peer_that_is_named_twice_keeps_its_figures() {
+        let mut comparisons = Comparisons::new(NodeId(1), Duration::ZERO, [NodeId(2)]);
+        let found = Compared {
+            records: 5,
+            ..Compared::default()
+        };
+        comparisons.ended(NodeId(2), at(1), Ok(found));
+        comparisons.peers_are([NodeId(2), NodeId(2)]);
+        assert_eq!(
+            comparisons.describe(at(2), None, Vec::new()).peers[0].received,
+            5
+        );
+    }
+}

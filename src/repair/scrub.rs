@@ -1,0 +1,249 @@
+//! The scrub: it reads every record again and again, finds corrupt ones, and those that may be forgotten.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+
+use crate::background::Foreground;
+use crate::counters::ScrubCounters;
+use crate::gc::SliceClocks;
+use crate::limits::{COUNTERS_KEPT_MAX, RANGE_BYTES_MAX};
+use crate::store::{Family, Range, RangeRead, StoredKey, successor};
+use crate::version::{Origin, Record};
+
+/// The range that is read beside clients. A megabyte of small records keeps a core from them for milliseconds; on an
+/// idle node fewer steps cost less.
+const SHORT_RANGE_BYTES: usize = 32 * 1024;
+
+/// A pass over all records of a node, range by range.
+#[derive(Debug, Default)]
+pub struct Scrub {
+    /// The last key that was read.
+    after: Bytes,
+    /// Whether a range could not be read: the next ones end with their partition.
+    is_careful: bool,
+    /// The requests of clients until the last range.
+    requests: Foreground,
+    has_clients: bool,
+}
+
+/// What a range has shown.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Scrubbed {
+    /// Its contents.
+    pub counters: ScrubCounters,
+    /// Keys with a corrupt record.
+    pub corrupt: Vec<StoredKey>,
+    /// Keys whose tombstone or ghosts may go.
+    pub forgettable: Vec<StoredKey>,
+    /// The origins that other records wait for: tombstones, and those with ghosts or many counters.
+    pub awaited: BTreeSet<Origin>,
+    /// Whether it was the last range of the pass.
+    pub is_last: bool,
+}
+
+impl Scrubbed {
+    fn add(&mut self, key: &Bytes, record: &Bytes, forgettable: &SliceClocks) {
+        self.counters.records += 1;
+        self.counters.bytes += (key.len() + record.len()) as u64;
+        let is_whole = Record::check(record).is_ok();
+        if is_whole && Record::is_plain(record) {
+            return;
+        }
+        let Ok(key) = StoredKey::parse(key.clone()) else {
+            return;
+        };
+        match is_whole.then(|| Record::decode_unchecked(record)) {
+            Some(Ok(record)) => self.add_decoded(key, &record, forgettable),
+            _ => self.corrupt.push(key),
+        }
+    }
+
+    fn add_decoded(&mut self, key: StoredKey, record: &Record, forgettable: &SliceClocks) {
+        let (is_tombstone, ghosts) = (record.siblings() == 0, record.ghosts());
+        self.counters.tombstones += u64::from(is_tombstone);
+        self.counters.ghosts += ghosts.len() as u64;
+        self.counters.ghost_bytes += ghosts.encoded_len() as u64;
+        let Some(clock) = forgettable.get(&key.slice()) else {
+            return;
+        };
+        let covers = |dot| clock.covers(dot);
+        if record.is_settled(covers) || record.has_settled_ghosts(covers) {
+            self.forgettable.push(key);
+        } else if is_tombstone || !ghosts.is_empty() || record.history().len() > COUNTERS_KEPT_MAX {
+            let beyond = record.history().beyond(covers);
+            self.awaited.extend(beyond.map(|dot| dot.origin));
+        }
+    }
+}
+
+impl Scrub {
+    /// A scrub whose first pass leaves out the partitions before this one.
+    pub fn from_partition(partition: u16) -> Self {
+        Self {
+            after: Bytes::copy_from_slice(&partition.to_be_bytes()),
+            ..Self::default()
+        }
+    }
+
+    /// Takes the requests of clients so far. The next range is short if there were new ones.
+    pub fn observe(&mut self, requests: Foreground) {
+        self.has_clients = std::mem::replace(&mut self.requests, requests) != requests;
+    }
+
+    /// The next range to read.
+    pub fn range(&self) -> Range {
+        let next = self.partition().checked_add(1).filter(|_| self.is_careful);
+        let end = Bytes::from_static(&[u8::MAX; 4]);
+        Range {
+            family: Family::Objects,
+            from: successor(&self.after),
+            until: next.map_or(end, |next| Bytes::copy_from_slice(&next.to_be_bytes())),
+            entries_max: usize::MAX,
+            bytes_max: match self.has_clients {
+                true => SHORT_RANGE_BYTES,
+                false => RANGE_BYTES_MAX,
+            },
+        }
+    }
+
+    /// The partition of the next key.
+    fn partition(&self) -> u16 {
+        let first = self.after.get(..2).and_then(|bytes| bytes.try_into().ok());
+        first.map_or(0, u16::from_be_bytes)
+    }
+
+    /// Takes the range. Behind the last one, the next pass begins.
+    pub fn read(&mut self, read: &RangeRead, forgettable: &SliceClocks) -> Scrubbed {
+        let mut scrubbed = Scrubbed::default();
+        for (key, record) in &read.entries {
+            scrubbed.add(key, record, forgettable);
+        }
+        match read.entries.last().filter(|_| !read.whole) {
+            Some((last, _)) => self.after = last.clone(),
+            None if self.is_careful => self.leave_partition(),
+            None => self.after = Bytes::new(),
+        }
+        scrubbed.is_last = self.after.is_empty();
+        scrubbed
+    }
+
+    /// Notes that the range can't be read. The partitions behind it are read one by one, up to the one that can't
+    /// be: it is left out, and returned.
+    pub fn failed(&mut self) -> Option<u16> {
+        let left_out = self.is_careful.then(|| self.partition());
+        if left_out.is_some() {
+            self.leave_partition();
+        }
+        self.is_careful = left_out.is_none();
+        left_out
+    }
+
+    fn leave_partition(&mut self) {
+        match self.partition().checked_add(1) {
+            Some(next) => self.after = Bytes::copy_from_slice(&next.to_be_bytes()),
+            None => *self = Self::default(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::gc::SliceClock;
+    use crate::key::{BucketId, KeyHash, PartitionId};
+    use crate::store::SliceId;
+    use crate::version::{Dot, Origin};
+
+    fn key(partition: u16, key: &[u8]) -> StoredKey {
+        let partition = PartitionId(partition);
+        let slice = SliceId { partition, n: 3 };
+        StoredKey::new(slice, KeyHash(0), BucketId(0), key)
+    }
+
+    fn deleted(counter: u64) -> (Dot, Bytes) {
+        let origin = Origin(1);
+        let (dot, mut record) = (Dot { origin, counter }, Record::new());
+        record.see(dot);
+        (dot, record.encode())
+    }
+
+    #[test]
+    fn a_scrub_finds_corrupt_records_and_those_at_or_below_the_clock_of_their_slice() {
+        let (keys, clock) = (
+            [key(1, b"a"), key(1, b"b"), key(1, b"c"), key(2, b"d")],
+            deleted(5).0,
+        );
+        let records = [
+            deleted(5).1,
+            deleted(6).1,
+            Bytes::from_static(b"?"),
+            deleted(5).1,
+        ];
+        let entries = keys.iter().map(|key| key.as_bytes().clone()).zip(records);
+        let mut forgettable = SliceClocks::new();
+        let mut of_slice = SliceClock::default();
+        of_slice.cover(clock);
+        forgettable.insert(keys[0].slice(), Arc::new(of_slice));
+        let (mut scrub, entries) = (Scrub::default(), entries.collect());
+        let whole = false;
+        let scrubbed = scrub.read(&RangeRead { entries, whole }, &forgettable);
+        assert_eq!(scrubbed.forgettable, keys[..1]);
+        assert_eq!(
+            (scrubbed.counters.records, scrubbed.counters.tombstones),
+            (4, 3)
+        );
+        assert_eq!(scrubbed.corrupt, keys[2..3]);
+        assert_eq!(scrubbed.awaited, BTreeSet::from([Origin(1)]));
+        assert!(scrub.range().from > *keys[3].as_bytes(), "it goes on");
+        let nothing = RangeRead {
+            entries: Vec::new(),
+            whole: true,
+        };
+        scrub.read(&nothing, &forgettable);
+        assert_eq!(scrub.range(), Scrub::default().range(), "it begins again");
+    }
+
+    #[test]
+    fn only_the_partition_that_can_not_be_read_is_left_out() {
+        let (mut scrub, forgettable) = (Scrub::default(), SliceClocks::new());
+        let [first, second] = [0, 1].map(|partition| key(partition, b"").as_bytes().clone());
+        assert_eq!(scrub.failed(), None);
+        assert!(scrub.range().until <= second, "one by one");
+        let nothing = RangeRead {
+            entries: Vec::new(),
+            whole: true,
+        };
+        assert!(!scrub.read(&nothing, &forgettable).is_last);
+        assert!(scrub.range().from > first && scrub.range().from <= second);
+        assert_eq!(scrub.failed(), Some(1));
+        assert!(scrub.range().from > second);
+        scrub.after = key(u16::MAX, b"a").as_bytes().clone();
+        assert!(scrub.read(&nothing, &forgettable).is_last);
+        assert_eq!(scrub.range(), Scrub::default().range());
+    }
+
+    #[test]
+    fn the_pass_after_one_from_a_partition_begins_with_the_first_key() {
+        let mut scrub = Scrub::from_partition(7);
+        assert!(scrub.range().from.starts_with(&[0, 7]));
+        let rest = RangeRead {
+            entries: Vec::new(),
+            whole: true,
+        };
+        assert!(scrub.read(&rest, &SliceClocks::new()).is_last);
+        assert_eq!(scrub.range().from, Scrub::default().range().from);
+    }
+
+    #[test]
+    fn ranges_are_short_only_while_requests_come() {
+        let mut scrub = Scrub::default();
+        let bytes = [0, 1, 1].map(|answered| {
+            scrub.observe(Foreground { answered, slow: 0 });
+            scrub.range().bytes_max
+        });
+        assert_eq!(bytes, [RANGE_BYTES_MAX, SHORT_RANGE_BYTES, RANGE_BYTES_MAX]);
+    }
+}

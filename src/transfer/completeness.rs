@@ -1,0 +1,168 @@
+//! Whether a store has every acknowledged write: its mark, and the rebuild that ends with a new one.
+//!
+//! ```text
+//!   new ── no slice is missing: complete ──► marked ── the mark is saved: end ──► replies to all reads
+//!    ▲                                         │                                   │
+//!    └───────────── a peer remembers more than the store has: check ◄──────────────┘
+//! ```
+
+use super::{Rebuild, SliceState, StoreAge, StoreMark};
+use crate::node::NodeId;
+use crate::repair::Exchanged;
+use crate::ring::Ring;
+use crate::store::SliceId;
+
+/// The mark of a store and the progress of its rebuild. A loss changes both at once.
+#[derive(Debug)]
+pub struct Completeness {
+    node: NodeId,
+    /// The mark, which may not be saved yet.
+    pub mark: StoreMark,
+    /// What the rebuild knows of other owners.
+    pub progress: Rebuild,
+    is_new: bool,
+}
+
+impl Completeness {
+    /// The state of a node's store that has this mark on its disk.
+    pub fn new(node: NodeId, mark: StoreMark) -> Self {
+        let mut progress = Rebuild::new(node);
+        if mark.has_lost {
+            progress.begin();
+        }
+        Self {
+            node,
+            is_new: !mark.is_complete,
+            mark,
+            progress,
+        }
+    }
+
+    /// Whether the store is new or was rolled back, and no saved mark says yet that it is complete.
+    pub fn is_new(&self) -> bool {
+        self.is_new
+    }
+
+    /// Takes the age that a peer remembers of this store. Returns whether the rebuild begins again.
+    pub fn check(&mut self, remembered: StoreAge) -> bool {
+        let has_lost = self.mark.check(remembered);
+        if has_lost {
+            self.progress.begin();
+            self.is_new = true;
+        }
+        has_lost
+    }
+
+    /// Notes the end of an exchange.
+    pub fn exchanged(&mut self, peer: NodeId, exchanged: &Exchanged) {
+        if self.is_new {
+            self.progress.exchanged(peer, exchanged);
+        }
+    }
+
+    /// The state of a slice while the store is new.
+    pub fn state_of(&self, ring: &Ring, slice: SliceId) -> SliceState {
+        let layout = ring.layout();
+        if self.mark.is_behind(layout) {
+            return SliceState::Missing;
+        }
+        let owners = layout.readers_and_lost(slice.partition, slice.n);
+        let w = ring.least_w(slice, owners);
+        self.progress.state(slice, owners, w, layout.lost())
+    }
+
+    /// Marks the store as complete if all its slices are. Returns whether it has: the mark has to be saved then.
+    pub fn complete(&mut self, ring: &Ring) -> bool {
+        let mut slices = ring.slices_of(self.node, self.node).into_iter();
+        if !self.is_new || slices.any(|slice| self.state_of(ring, slice) != SliceState::Complete) {
+            return false;
+        }
+        if self.mark.has_lost {
+            self.mark.lost_vote_after = ring.layout().view().epoch;
+        }
+        (self.mark.is_complete, self.mark.has_lost) = (true, false);
+        true
+    }
+
+    /// Notes that the mark is saved. The store stays new if a loss was found meanwhile.
+    pub fn end(&mut self) {
+        self.is_new = !self.mark.is_complete;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::bucket::Bucket;
+    use crate::layout::{Layout, Member};
+    use crate::message::hello::StoreState;
+    use crate::node::{IncarnationId, StoreId};
+
+    const NODE: NodeId = NodeId(1);
+
+    fn ring() -> Ring {
+        let member = |node| Member {
+            node: NodeId(node),
+            client: String::new(),
+            bridge: String::new(),
+        };
+        let layout = Layout::first((1..=3).map(member).collect(), 2);
+        Ring::new(Arc::new(layout), [Bucket::default_bucket(3)])
+    }
+
+    fn mark(store: u64) -> StoreMark {
+        StoreMark::default().started(StoreId(store), IncarnationId(1))
+    }
+
+    fn merge_all(store: &mut Completeness) {
+        let exchanged = Exchanged {
+            readable: ring().slices_of(NODE, NODE).into_iter().collect(),
+            includes_queued: true,
+            state: StoreState::Complete,
+            ..Exchanged::default()
+        };
+        store.exchanged(NodeId(2), &exchanged);
+        store.exchanged(NodeId(3), &exchanged);
+    }
+
+    /// A new store that has merged the records of both other owners.
+    fn merged() -> Completeness {
+        let mut store = Completeness::new(NODE, mark(1));
+        assert!(!store.complete(&ring()));
+        merge_all(&mut store);
+        store
+    }
+
+    fn find_loss(store: &mut Completeness) {
+        assert!(store.check(mark(2).age().unwrap()));
+    }
+
+    #[test]
+    fn a_store_is_new_until_its_mark_is_saved() {
+        let mut store = merged();
+        assert!(store.complete(&ring()) && store.is_new());
+        store.end();
+        assert!(!store.is_new() && !store.complete(&ring()));
+    }
+
+    #[test]
+    fn exchanges_from_before_a_loss_was_found_complete_nothing() {
+        let mut store = merged();
+        find_loss(&mut store);
+        assert!(!store.complete(&ring()));
+        merge_all(&mut store);
+        assert!(store.complete(&ring()));
+        assert_eq!(store.mark.lost_vote_after, ring().layout().view().epoch);
+    }
+
+    #[test]
+    fn a_loss_that_is_found_while_the_mark_is_saved_keeps_the_store_new() {
+        let mut store = merged();
+        assert!(store.complete(&ring()));
+        find_loss(&mut store);
+        store.end();
+        assert!(store.is_new() && store.mark.has_lost);
+    }
+}

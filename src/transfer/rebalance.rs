@@ -1,0 +1,272 @@
+//! The slices that a node takes over in a change of the layout (REPLICATION.md, section 9).
+//!
+//! An old owner that has reached the phase of copying counts for no write that the new owners may miss. So the
+//! records of so many old owners that one of them has each earlier write, read after that, are all that a new owner
+//! needs.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::progress::Transfer;
+use crate::cluster::Move;
+use crate::layout::{Phase, View};
+use crate::membership::MemberList;
+use crate::message::client::{TransferDescription, TransferWait};
+use crate::message::hello::StoreState;
+use crate::node::NodeId;
+use crate::repair::{Exchange, Exchanged};
+use crate::ring::Ring;
+use crate::store::SliceId;
+use crate::time::Moment;
+
+/// What a node has copied of its new slices.
+#[derive(Clone, Debug, Default)]
+pub struct Takeover {
+    epoch: u64,
+    /// By slice, the old owners whose records are merged, and whether these were all that they had.
+    merged: BTreeMap<SliceId, BTreeMap<NodeId, bool>>,
+    /// The peers whose records were asked for, with or without success.
+    asked: BTreeSet<NodeId>,
+    /// The copy in progress.
+    pub transfer: Transfer,
+}
+
+impl Takeover {
+    /// Notes that an exchange has begun: if the peer is an old owner of slices that this node takes over, it copies them.
+    pub fn begin(&mut self, (node, peer): (NodeId, NodeId), exchange: &Exchange, ring: &Ring) {
+        let moves = gained(ring, node).filter(|moved| moved.from.contains(&peer));
+        let records = moves.map(|moved| exchange.records(moved.slice));
+        let sum = records.reduce(|sum, own| (sum.0 + own.0, sum.1 + own.1));
+        if let Some((here, there)) = sum {
+            self.transfer.begin(peer, here, there);
+        }
+    }
+
+    /// What a node copies at this time; nothing if it has all.
+    pub fn describe(
+        &self,
+        ring: &Ring,
+        list: &MemberList,
+        (node, now): (NodeId, Moment),
+    ) -> Option<TransferDescription> {
+        let missing = self.missing(ring, list, node);
+        let moves: Vec<Move> = gained(ring, node).collect();
+        let old_owners = moves.iter().flat_map(|moved| moved.from.clone());
+        let old_owners: Vec<NodeId> = old_owners.filter(|node| !list.is_lost(*node)).collect();
+        let slices = (missing, moves.len());
+        let mut transfer = self.transfer.describe(slices, &old_owners, now);
+        if ring.layout().view().phase < Phase::Copying {
+            transfer.waits_for = TransferWait::Phase;
+        }
+        (missing > 0).then_some(transfer)
+    }
+
+    /// Takes an exchange with a peer.
+    pub fn exchanged(&mut self, peer: NodeId, view: View, exchanged: &Exchanged) {
+        let (epoch, phase) = (view.epoch, Phase::Copying);
+        if view.phase == Phase::Settled || exchanged.view < (View { epoch, phase }) {
+            return;
+        }
+        self.follow(epoch);
+        self.asked.insert(peer);
+        if exchanged.state != StoreState::Complete || !exchanged.knows_all {
+            // The peer may have lost writes that were acknowledged with its help, or has slices of a bucket that this
+            // node has not heard of.
+            return;
+        }
+        for slice in &exchanged.readable {
+            let merged = self.merged.entry(*slice).or_default();
+            *merged.entry(peer).or_default() |= exchanged.complete.contains_key(slice);
+        }
+    }
+
+    /// Takes an exchange with a peer that has failed.
+    pub fn failed(&mut self, peer: NodeId, view: View) {
+        if view.phase == Phase::Copying {
+            self.follow(view.epoch);
+            self.asked.insert(peer);
+        }
+    }
+
+    fn follow(&mut self, epoch: u64) {
+        if self.epoch != epoch {
+            self.epoch = epoch;
+            self.merged.clear();
+            self.asked.clear();
+        }
+    }
+
+    /// The slices that a node takes over in the open change and has not copied.
+    pub fn missing(&self, ring: &Ring, list: &MemberList, node: NodeId) -> usize {
+        let is_open = self.epoch == ring.layout().view().epoch;
+        let missing =
+            gained(ring, node).filter(|moved| !is_open || !self.has_copied(moved, ring, list));
+        missing.count()
+    }
+
+    /// Of n old owners, one of any n − w + 1 has a write. Once all are merged there is nobody left to ask, though some
+    /// of their records be corrupt, and some owners declared lost.
+    ///
+    /// A request may have named a lower w. So each old owner is asked once, and holds nothing up if it is down.
+    fn has_copied(&self, moved: &Move, ring: &Ring, list: &MemberList) -> bool {
+        let merged = self.merged.get(&moved.slice);
+        let merged = |owner: &NodeId| merged.and_then(|merged| merged.get(owner)).copied();
+        let whole = moved
+            .from
+            .iter()
+            .filter(|owner| merged(owner) == Some(true));
+        let w = ring.least_w(moved.slice, &moved.from);
+        let mut from = moved.from.iter();
+        let all = from.all(|owner| list.is_lost(*owner) || merged(owner).is_some());
+        let mut from = moved.from.iter();
+        let all_asked = from.all(|owner| list.is_lost(*owner) || self.asked.contains(owner));
+        all || all_asked && whole.count() + w > moved.from.len()
+    }
+}
+
+/// The slices that a node takes over in the open change.
+fn gained(ring: &Ring, node: NodeId) -> impl Iterator<Item = Move> {
+    ring.moves().filter(move |moved| {
+        let mut gaining = moved.gaining();
+        gaining.any(|gaining| gaining == node)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::bucket::Bucket;
+    use crate::key::PartitionId;
+    use crate::layout::{Epoch, Layout, LayoutState, Lineage, Member, Turn};
+    use crate::membership::{self, MemberState};
+
+    const SLICE: SliceId = SliceId {
+        partition: PartitionId(0),
+        n: 3,
+    };
+
+    /// Node 4 takes the place of node 1.
+    fn ring() -> Ring {
+        let member = |node| Member {
+            node: NodeId(node),
+            client: String::new(),
+            bridge: String::new(),
+        };
+        let former = Epoch::first((1..=3).map(member).collect(), 0);
+        let epoch = Epoch {
+            number: 2,
+            after: Turn::default(),
+            buckets: Vec::new(),
+            lineage: Lineage::default(),
+            members: (1..=4).map(member).collect(),
+            owners: vec![[4, 2, 3].map(NodeId).to_vec()],
+            departed: Vec::new(),
+            candidates: Vec::new(),
+            history: Vec::new(),
+        };
+        let state = LayoutState {
+            epoch,
+            phase: Phase::Copying,
+            former: Some(former),
+        };
+        Ring::new(Arc::new(Layout::new(state)), [Bucket::default_bucket(3)])
+    }
+
+    fn exchanged(phase: Phase, state: StoreState, is_whole: bool) -> Exchanged {
+        let complete = is_whole.then(|| (SLICE, Arc::default()));
+        Exchanged {
+            view: View { epoch: 2, phase },
+            knows_all: true,
+            state,
+            readable: BTreeSet::from([SLICE]),
+            complete: complete.into_iter().collect(),
+            ..Exchanged::default()
+        }
+    }
+
+    fn missing(exchanges: &[(u64, Exchanged)]) -> usize {
+        missing_without(&[], exchanges)
+    }
+
+    fn missing_without(lost: &[u64], exchanges: &[(u64, Exchanged)]) -> usize {
+        let mut list = MemberList::default();
+        for node in lost {
+            list.merge(membership::Member::new(NodeId(*node), MemberState::Removed));
+        }
+        let (mut takeover, ring) = (Takeover::default(), ring());
+        let view = ring.layout().view();
+        for (peer, exchanged) in exchanges {
+            takeover.exchanged(NodeId(*peer), view, exchanged);
+        }
+        for peer in 1..=3 {
+            takeover.failed(NodeId(peer), view);
+        }
+        takeover.missing(&ring, &list, NodeId(4))
+    }
+
+    #[test]
+    fn a_new_owner_needs_the_records_of_enough_old_ones() {
+        let whole = || exchanged(Phase::Copying, StoreState::Complete, true);
+        assert_eq!(missing(&[]), 1);
+        assert_eq!(missing(&[(1, whole())]), 1, "2 and 3 may have a write");
+        assert_eq!(missing(&[(1, whole()), (3, whole())]), 0);
+        assert_eq!(
+            missing(&[(1, whole()), (4, whole())]),
+            1,
+            "4 is no old owner"
+        );
+        let part = || exchanged(Phase::Copying, StoreState::Complete, false);
+        assert_eq!(missing(&[(1, whole()), (3, part())]), 1);
+        assert_eq!(missing(&[(1, whole()), (2, part()), (3, part())]), 0);
+    }
+
+    #[test]
+    fn a_peer_that_may_still_count_for_earlier_writes_is_asked_again() {
+        let early = exchanged(Phase::WritingBoth, StoreState::Complete, true);
+        let new = exchanged(Phase::Copying, StoreState::Partial, true);
+        let whole = exchanged(Phase::Copying, StoreState::Complete, true);
+        for other in [early, new] {
+            assert_eq!(missing(&[(1, whole.clone()), (3, other)]), 1);
+        }
+    }
+
+    #[test]
+    fn a_copy_is_described_until_it_is_complete() {
+        let (mut takeover, ring, list) = (Takeover::default(), ring(), MemberList::default());
+        let describe = |takeover: &Takeover, node| {
+            takeover.describe(&ring, &list, (NodeId(node), Moment::default()))
+        };
+        let described = describe(&takeover, 4).map(|own| (own.slices, own.waits_for));
+        assert_eq!(described, Some((1, TransferWait::Turn)));
+        assert_eq!(describe(&takeover, 2), None, "it takes nothing over");
+        for peer in [1, 3].map(NodeId) {
+            let whole = exchanged(Phase::Copying, StoreState::Complete, true);
+            takeover.exchanged(peer, ring.layout().view(), &whole);
+        }
+        assert!(
+            describe(&takeover, 4).is_some(),
+            "2 may have a write with w = 1"
+        );
+        takeover.failed(NodeId(2), ring.layout().view());
+        assert_eq!(describe(&takeover, 4), None);
+    }
+
+    #[test]
+    fn an_old_owner_takes_nothing_over() {
+        let (takeover, list) = (Takeover::default(), MemberList::default());
+        assert_eq!(takeover.missing(&ring(), &list, NodeId(2)), 0);
+    }
+
+    #[test]
+    fn a_lost_owner_has_no_records_to_wait_for_and_proves_nothing() {
+        let whole = || exchanged(Phase::Copying, StoreState::Complete, true);
+        assert_eq!(
+            missing_without(&[1], &[(2, whole())]),
+            1,
+            "3 may have a write"
+        );
+        assert_eq!(missing_without(&[1, 3], &[(2, whole())]), 0);
+    }
+}

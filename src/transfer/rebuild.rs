@@ -1,0 +1,275 @@
+//! The rebuild of a store that has lost data (REPLICATION.md, sections 4 and 5).
+//!
+//! ```text
+//!   new store ── some owner has data ───► merge the records of enough owners ──► reply to reads
+//!             └─ all that are up are new ► merge theirs: a new cluster, which replies at once
+//! ```
+//!
+//! An acknowledged write is on w owners. Were an empty store to reply "not found", a read could meet it and the
+//! owners that had missed the write. So it replies to no read of a slice before it has merged the records of so
+//! many owners that one of them must have had the write.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::message::hello::StoreState;
+use crate::node::NodeId;
+use crate::repair::Exchanged;
+use crate::store::SliceId;
+
+/// What a new store knows of the other owners.
+#[derive(Clone, Debug)]
+pub struct Rebuild {
+    node: NodeId,
+    /// Whether it had writes that it lacks. Else the whole cluster may be new.
+    has_lost: bool,
+    /// By node, whether its store was new when it last connected.
+    peers: BTreeMap<NodeId, bool>,
+    /// Those that had nothing to merge when they connected.
+    empty: BTreeSet<NodeId>,
+    /// Those that an operator has removed. The layout says so only from the next commit on, which may wait for this store.
+    pub removed: BTreeSet<NodeId>,
+    /// By slice, the peers whose records are merged, and whether they had all of them and could read them.
+    merged: BTreeMap<SliceId, BTreeMap<NodeId, bool>>,
+}
+
+/// The state of a slice in a new store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SliceState {
+    /// It may lack an acknowledged write.
+    Missing,
+    /// It has all that the owners have that were ever up, and these may be new themselves.
+    First,
+    /// It has every acknowledged write.
+    Complete,
+}
+
+impl Rebuild {
+    /// A store that knows of no other node.
+    pub fn new(node: NodeId) -> Self {
+        Self {
+            node,
+            has_lost: false,
+            peers: BTreeMap::new(),
+            empty: BTreeSet::new(),
+            removed: BTreeSet::new(),
+            merged: BTreeMap::new(),
+        }
+    }
+
+    /// Begins again, since the store has surely lost data.
+    pub fn begin(&mut self) {
+        self.has_lost = true;
+        self.merged.clear();
+    }
+
+    /// Notes that a peer has connected.
+    pub fn heard(&mut self, peer: NodeId, state: StoreState) {
+        self.peers.insert(peer, state != StoreState::Complete);
+        match state {
+            StoreState::Empty => _ = self.empty.insert(peer),
+            StoreState::Partial | StoreState::Complete => _ = self.empty.remove(&peer),
+        }
+    }
+
+    /// Notes the end of an exchange. One that began before the loss was known may have missed an open write.
+    pub fn exchanged(&mut self, peer: NodeId, exchanged: &Exchanged) {
+        if !exchanged.includes_queued {
+            return;
+        }
+        // A new peer may be complete later, with records that it did not have yet.
+        let was_complete = exchanged.state == StoreState::Complete;
+        for slice in &exchanged.readable {
+            let were_all = was_complete && exchanged.complete.contains_key(slice);
+            self.merged(*slice, peer, were_all);
+        }
+    }
+
+    /// Notes that the records of a slice that a peer could read are merged, and whether these were all.
+    fn merged(&mut self, slice: SliceId, peer: NodeId, were_all: bool) {
+        let merged = self.merged.entry(slice).or_default();
+        *merged.entry(peer).or_default() |= were_all;
+    }
+
+    /// The state of a slice with these owners, of which `w` have each write.
+    ///
+    /// Of n owners, one of any n − w + 1 has a write. New stores don't count: they may have lost it. Once all
+    /// others are merged, there is nobody left to ask, though some of their records be corrupt, and some owners lost for
+    /// good.
+    pub fn state(
+        &self,
+        slice: SliceId,
+        owners: &[NodeId],
+        w: usize,
+        lost: &BTreeSet<NodeId>,
+    ) -> SliceState {
+        let merged = self.merged.get(&slice);
+        let merged = |owner: &NodeId| match self.empty.contains(owner) {
+            true => Some(true),
+            false => merged.and_then(|merged| merged.get(owner)).copied(),
+        };
+        let others = || owners.iter().filter(|owner| **owner != self.node);
+        let is_new = |owner: &NodeId| self.peers.get(owner).copied();
+        let whole =
+            others().filter(|owner| merged(owner) == Some(true) && is_new(owner) == Some(false));
+        let lost_at_most = w.saturating_sub(1);
+        let is_lost = |owner| lost.contains(owner) || self.removed.contains(owner);
+        let all = others().all(|owner| is_lost(owner) || merged(owner).is_some());
+        if !owners.contains(&self.node) || all || whole.count() + lost_at_most >= owners.len() {
+            return SliceState::Complete;
+        }
+        let new = others().filter(|owner| is_new(owner) == Some(true)).count();
+        let all_known = others().all(|owner| merged(owner).is_some() || is_new(owner).is_none());
+        match new + 1 > lost_at_most && new > 0 && all_known && !self.has_lost {
+            true => SliceState::First,
+            false => SliceState::Missing,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::key::PartitionId;
+
+    const SLICE: SliceId = SliceId {
+        partition: PartitionId(1),
+        n: 3,
+    };
+
+    const OWNERS: [NodeId; 5] = [NodeId(1), NodeId(2), NodeId(3), NodeId(4), NodeId(5)];
+
+    /// The store of node 1, after it has heard of these nodes and merged their records.
+    fn rebuild(heard: &[(u64, StoreState)], merged: &[u64]) -> Rebuild {
+        let mut rebuild = Rebuild::new(NodeId(1));
+        let heard = heard.iter();
+        heard.for_each(|(peer, state)| rebuild.heard(NodeId(*peer), *state));
+        let merged = merged.iter();
+        merged.for_each(|peer| rebuild.merged(SLICE, NodeId(*peer), true));
+        rebuild
+    }
+
+    fn state(n: usize, w: usize, heard: &[(u64, StoreState)], merged: &[u64]) -> SliceState {
+        state_of(&rebuild(heard, merged), &OWNERS[..n], w)
+    }
+
+    fn state_of(rebuild: &Rebuild, owners: &[NodeId], w: usize) -> SliceState {
+        rebuild.state(SLICE, owners, w, &BTreeSet::new())
+    }
+
+    /// Else no new owner could copy from it, and the change would never end.
+    #[test]
+    fn a_store_does_not_wait_for_owners_that_are_lost_for_good() {
+        let mut rebuild = rebuild(&[(2, StoreState::Complete)], &[]);
+        rebuild.begin();
+        let lost = BTreeSet::from([NodeId(2)]);
+        let state = |owners| rebuild.state(SLICE, &OWNERS[..owners], 2, &lost);
+        assert_eq!(state(2), SliceState::Complete);
+        assert_eq!(state(3), SliceState::Missing, "3 may have a write");
+    }
+
+    #[test]
+    fn an_empty_store_needs_the_records_of_so_many_owners_that_one_has_each_write() {
+        let (old, new) = (StoreState::Complete, StoreState::Partial);
+        let (missing, complete) = (SliceState::Missing, SliceState::Complete);
+        assert_eq!(state(3, 2, &[], &[]), missing, "it knows of nobody");
+        assert_eq!(
+            state(3, 2, &[(2, old)], &[2]),
+            missing,
+            "2 may have missed it"
+        );
+        assert_eq!(state(3, 2, &[(2, old), (3, old)], &[2, 3]), complete);
+        let four = [(2, old), (3, old), (4, old)];
+        assert_eq!(state(4, 2, &four, &[2, 3]), missing, "w is no majority");
+        assert_eq!(state(4, 3, &four, &[2, 3]), complete);
+        let five = [(2, new), (3, old), (4, old), (5, old)];
+        assert_eq!(
+            state(5, 3, &five, &[2, 3, 4]),
+            missing,
+            "2 has lost it, too"
+        );
+        assert_eq!(state(5, 3, &five, &[3, 4, 5]), complete);
+    }
+
+    #[test]
+    fn a_new_cluster_replies_before_all_its_nodes_have_started() {
+        let (old, new) = (StoreState::Complete, StoreState::Partial);
+        assert_eq!(state(3, 2, &[(2, new)], &[]), SliceState::Missing);
+        assert_eq!(state(3, 2, &[(2, new)], &[2]), SliceState::First);
+        let empty = (2, StoreState::Empty);
+        assert_eq!(state(3, 2, &[empty], &[]), SliceState::First);
+        let both = [empty, (3, StoreState::Empty)];
+        assert_eq!(state(3, 2, &both, &[]), SliceState::Complete);
+        let data = [(2, new), (3, old)];
+        assert_eq!(state(3, 2, &data, &[2]), SliceState::Missing, "3 has data");
+        assert_eq!(
+            state(3, 2, &data, &[3]),
+            SliceState::Missing,
+            "2 may have some"
+        );
+        assert_eq!(state(3, 2, &data, &[2, 3]), SliceState::Complete);
+    }
+
+    #[test]
+    fn a_store_that_has_lost_data_is_in_no_new_cluster() {
+        let heard = [(2, StoreState::Partial)];
+        let mut rebuild = rebuild(&heard, &[]);
+        rebuild.begin();
+        rebuild.merged(SLICE, NodeId(2), true);
+        assert_eq!(state_of(&rebuild, &OWNERS[..3], 2), SliceState::Missing);
+    }
+
+    #[test]
+    fn the_only_owner_has_nobody_to_ask_and_a_fallback_needs_nobody() {
+        assert_eq!(state(1, 1, &[], &[]), SliceState::Complete);
+        let fallback = state_of(&Rebuild::new(NodeId(1)), &OWNERS[1..], 2);
+        assert_eq!(fallback, SliceState::Complete);
+    }
+
+    /// Else its repair would wait for this store, and this store for the repair.
+    #[test]
+    fn a_corrupt_record_holds_nothing_up_once_all_others_are_merged() {
+        let mut rebuild = rebuild(
+            &[(2, StoreState::Complete), (3, StoreState::Complete)],
+            &[3],
+        );
+        rebuild.merged(SLICE, NodeId(2), false);
+        assert_eq!(state_of(&rebuild, &OWNERS[..3], 2), SliceState::Complete);
+        assert_eq!(state_of(&rebuild, &OWNERS[..4], 3), SliceState::Missing);
+    }
+
+    #[test]
+    fn an_exchange_counts_only_with_the_queued_records_of_the_peer() {
+        let mut rebuild = rebuild(&[(2, StoreState::Complete)], &[]);
+        for (includes_queued, state) in [(false, SliceState::Missing), (true, SliceState::Complete)]
+        {
+            let exchanged = Exchanged {
+                readable: [SLICE].into(),
+                includes_queued,
+                ..Exchanged::default()
+            };
+            rebuild.exchanged(NodeId(2), &exchanged);
+            assert_eq!(state_of(&rebuild, &OWNERS[..2], 2), state);
+        }
+    }
+
+    /// A write may be on 1, 2 and 5, of which the first two have lost their disks.
+    #[test]
+    fn a_peer_that_was_merged_while_it_was_new_has_to_be_merged_again() {
+        let old = StoreState::Complete;
+        let mut rebuild = rebuild(&[(2, old), (3, old), (4, old)], &[3, 4]);
+        for (state, expected) in [
+            (StoreState::Partial, SliceState::Missing),
+            (old, SliceState::Complete),
+        ] {
+            let exchanged = Exchanged {
+                readable: [SLICE].into(),
+                complete: [(SLICE, Default::default())].into(),
+                includes_queued: true,
+                state,
+                ..Exchanged::default()
+            };
+            rebuild.exchanged(NodeId(2), &exchanged);
+            assert_eq!(state_of(&rebuild, &OWNERS, 3), expected);
+        }
+    }
+}

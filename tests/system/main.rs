@@ -1,0 +1,89 @@
+//! Drills: clusters of real processes on one Linux machine, each node in a network namespace.
+//!
+//! They take minutes, so they run by hand: `make drill DRILL=--help`. A drill prints its figures, and fails if
+//! a value is lost, comes back, or has too few copies.
+
+mod catch_up;
+mod cluster;
+mod data;
+mod deletes;
+mod faults;
+mod growth;
+mod growth_figures;
+mod load;
+mod matrix;
+mod network;
+mod operator;
+mod outcome;
+mod rebuild;
+mod register;
+mod scale;
+mod shares;
+
+use std::process::ExitCode;
+
+use clap::{Parser, Subcommand};
+use cluster::Place;
+use outcome::Outcome;
+use tokio::signal::unix::{SignalKind, signal};
+
+/// Runs clusters of real processes under checked load and faults
+#[derive(Parser)]
+struct Arguments {
+    #[command(flatten)]
+    place: Place,
+    #[command(subcommand)]
+    drill: Drill,
+}
+
+#[derive(Subcommand)]
+enum Drill {
+    CatchUp(catch_up::CatchUp),
+    Deletes(deletes::Deletes),
+    Rebuild(rebuild::Rebuild),
+    Matrix(matrix::Matrix),
+    Growth(growth::Growth),
+    Scale(scale::Scale),
+    /// Shares by capacity, and the loss of one of three unequal zones
+    Shares,
+}
+
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> ExitCode {
+    let Arguments { place, drill } = Arguments::parse();
+    let Err(error) = run_until_signal(&place, drill).await else {
+        return ExitCode::SUCCESS;
+    };
+    eprintln!(
+        "drill: {error}\nData and logs stay in {}",
+        place.data.display()
+    );
+    ExitCode::FAILURE
+}
+
+/// The first process of a namespace gets only the signals that it handles: Ctrl-C would end the nodes, and not the drill.
+async fn run_until_signal(place: &Place, drill: Drill) -> Outcome {
+    network::create()?;
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut terminate = signal(SignalKind::terminate())?;
+    tokio::select! {
+        biased;
+        outcome = run(place, drill) => outcome,
+        _ = interrupt.recv() => Err("stopped by SIGINT".into()),
+        _ = terminate.recv() => Err("stopped by SIGTERM".into()),
+    }
+}
+
+async fn run(place: &Place, drill: Drill) -> Outcome {
+    place.create()?;
+    match drill {
+        Drill::CatchUp(drill) => drill.run(place).await,
+        Drill::Deletes(drill) => drill.run(place).await,
+        Drill::Rebuild(drill) => drill.run(place).await,
+        Drill::Matrix(drill) => drill.run(place).await,
+        Drill::Growth(drill) => drill.run(place).await,
+        Drill::Scale(drill) => drill.run(place).await,
+        Drill::Shares => shares::run(place).await,
+    }?;
+    Ok(std::fs::remove_dir_all(&place.data)?)
+}
