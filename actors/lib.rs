@@ -2,13 +2,18 @@
 //!
 //! ```text
 //!   node                                                      lost in a restart
-//!   ├── ring             layout and buckets                   nothing: it rereads the store
-//!   ├── range reader     ranges of the store                  requests in flight, which fail
-//!   ├── hint store       delivers and pulls missed records    pulls in progress, repeated later
-//!   ├── anti-entropy     compares records with other owners   a comparison, repeated later
-//!   ├── bucket sync      fetches unknown buckets from peers   requests in flight, repeated later
+//!   ├── ring             layout and cluster metadata          nothing: it rereads the store
+//!   ├── layout sync      fetches layouts, advances phases     requests in flight, repeated later
 //!   ├── gossip           members, and their heartbeats        nothing: it keeps the newest list
 //!   ├── clock watch      offsets of the peers' clocks         nothing: it measures again
+//!   ├── range reader     ranges of the store                  requests in flight, which fail
+//!   ├── scheduler        admits and throttles job steps       requests for steps, repeated by the jobs
+//!   ├── transfer         rebuild and rebalance                an exchange, repeated later
+//!   ├── hint store       hinted handoff                       pulls in progress, repeated later
+//!   ├── cleanup          drains slices that are not owned     a pass, repeated later
+//!   ├── anti-entropy     repair between owners                an exchange, repeated later
+//!   ├── gc               the GC watermark; purges tombstones  a round, begun again
+//!   ├── scrub            checksums; finds tombstones          its position in the store
 //!   ├── extension × m    actors of other crates, on threads of their own
 //!   └── shard × k
 //!       ├── replica      records on their way to the store    unacknowledged writes
@@ -35,12 +40,11 @@
 //! backs off before the restart, and ends alone when it has failed too often. Connections are tasks: one
 //! that panics is closed.
 
-#![warn(missing_docs)]
-
 mod admin;
 mod background;
 pub mod bridge;
 mod cluster;
+#[warn(missing_docs)]
 pub mod extension;
 pub mod failpoints;
 pub mod node;

@@ -7,8 +7,6 @@
 //!                        └─► output (table or JSON) · failure (message and exit code)
 //! ```
 
-#![warn(missing_docs)]
-
 const _: () = assert!(
     cfg!(debug_assertions) || !cartwheel::failpoints::ENABLED,
     "a release build of the server has failpoints: build it without the package cartwheel-simulation"

@@ -3,8 +3,10 @@
 use std::time::Duration;
 
 use cartwheel::message::client::MemberDescription;
+use cartwheel::node::NodeId;
 use cartwheel_client::{Client, Error};
 use futures::future::join_all;
+use serde::Serialize;
 
 use crate::arguments::Target;
 use crate::failure::Failure;
@@ -28,13 +30,40 @@ impl<T> Reply<T> {
     }
 }
 
+/// The reply of one member, as commands print it.
+#[derive(Serialize)]
+pub struct NodeReply<T> {
+    pub node: NodeId,
+    pub client: String,
+    /// `None` if the member did not reply.
+    pub reply: Option<T>,
+    pub error: Option<String>,
+}
+
+impl<T> NodeReply<T> {
+    /// A line for a member that did not reply.
+    pub fn silence(&self) -> Option<String> {
+        Some(format!("{}: {}", self.node, self.error.as_ref()?))
+    }
+}
+
 /// Sends a request to each member. Fails only if no endpoint tells the members.
 pub async fn ask_each<T>(
     target: &Target,
     request: impl AsyncFn(Client) -> Result<T, Error>,
-) -> Result<Vec<Reply<T>>, Failure> {
+) -> Result<Vec<NodeReply<T>>, Failure> {
     let ring = target.connect().await?.ring().await?;
-    Ok(ask(target, ring.members, request).await)
+    let replies = ask(target, ring.members, request)
+        .await
+        .into_iter()
+        .map(Reply::into_parts);
+    let replies = replies.map(|(member, reply, error)| NodeReply {
+        node: member.node,
+        client: member.client,
+        reply,
+        error,
+    });
+    Ok(replies.collect())
 }
 
 /// Sends a request to each of these members.

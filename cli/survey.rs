@@ -38,7 +38,7 @@ impl Survey {
     /// Asks all members; with a window, each is watched so long for its rate of requests.
     pub async fn take(target: &Target, window: Option<Duration>) -> Result<Self, Failure> {
         let client = target.connect().await?;
-        let (cluster, ring) = (client.cluster(None).await?, client.ring().await?);
+        let (cluster, ring) = (client.cluster().await?, client.ring().await?);
         let buckets = client.buckets().await?;
         let members = ask(target, &cluster, &ring, window).await;
         Ok(Self {

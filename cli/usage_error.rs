@@ -37,9 +37,8 @@ pub enum UsageError {
     NoMember { node: NodeId },
     #[error("there is no bucket {name:?}: `cartwheel bucket list` shows the buckets")]
     NoBucket { name: String },
-    #[error("comparisons pause and resume for all buckets together: name no bucket")]
-    PauseOfBucket,
-    #[error("--wait needs comparisons that are not paused: use `cartwheel repair resume --wait`")]
+
+    #[error("repair is paused, so --wait would never end: run `cartwheel jobs resume repair`")]
     WaitForPause,
     #[error("{nodes} nodes starting at port {port} need ports over 65535")]
     PortsOver { nodes: u8, port: u16 },

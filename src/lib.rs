@@ -3,8 +3,6 @@
 //! No IO, no clock, no threads, no randomness of its own: time and random numbers are
 //! arguments, and every machine in here takes inputs and gives effects.
 
-#![warn(missing_docs)]
-
 pub mod admission;
 pub mod background;
 pub mod bucket;

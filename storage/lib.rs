@@ -10,8 +10,6 @@
 //! It implements the contract of `cartwheel::store`, and knows nothing of the records' meaning. The
 //! first failed write or sync fails it permanently: it has to be reopened.
 
-#![warn(missing_docs)]
-
 mod commit;
 mod commit_number;
 mod creation;

@@ -32,6 +32,6 @@ impl LayoutAdmin {
         let unstaged = self.ring.read().unstaged(self.members.current().list());
         let added = self.members.add(unstaged).await;
         added.map_err(|_| RequestError::Restarted { node: self.node })?;
-        self.cluster(None).await
+        Ok(self.describe())
     }
 }

@@ -64,7 +64,7 @@ impl LayoutAdmin {
         match epoch.is_like(&next) {
             true => Ok(planned),
             false if epoch.number < next.number => Err(RequestError::LayoutRefused {
-                cause: "a bucket was created in this moment: commit again".to_owned(),
+                cause: "the cluster metadata changed during the commit: commit again".to_owned(),
             }),
             false => Err(overtaken(&epoch, &lost)),
         }

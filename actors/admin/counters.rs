@@ -22,7 +22,7 @@ impl StatusAdmin {
             node: self.identity.node,
             coordinators,
             replicas,
-            scrubbed: *self.scrubbed.lock(),
+            scrubbed: **self.scrubbed.read(),
             disk: self.disk(),
             lists: *self.lists.lock(),
             restarts: self.restarts(),

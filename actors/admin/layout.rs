@@ -26,7 +26,7 @@ use super::flatten;
 use super::partition_size::partition_bytes;
 use crate::bridge::{Peers, Router};
 use crate::cluster::{ClusterClock, Follow, Members, RingActor, VOTE_TIMEOUT};
-use crate::runtime::{Clock, EntropySource, RangeReader, Snapshot};
+use crate::runtime::{Clock, EntropySource, RangeReader, Snapshot, StoreReader};
 use crate::shard::ShardDispatcher;
 
 /// Handles requests for members and layout.
@@ -47,7 +47,7 @@ pub struct LayoutAdmin {
     /// The shards, whose trees count the records.
     pub shards: Arc<ShardDispatcher>,
     /// Reads a sample of them.
-    pub ranges: Addr<RangeReader>,
+    pub reader: StoreReader,
     /// Tells the disk usage. The handlers outlive the store at the end of the node.
     pub store: Weak<dyn ReplicaStore>,
     /// Time.
@@ -62,9 +62,9 @@ impl LayoutAdmin {
     /// Adds the handlers.
     pub fn routes(self, router: &mut Router) {
         let admin = self.clone();
-        router.route_within(move |Cluster { change }, wait| {
-            admin.clone().cluster_or_remove(change, wait)
-        });
+        router.route(move |_: Cluster| ready(Ok(admin.describe())));
+        let admin = self.clone();
+        router.route_within(move |change, wait| admin.clone().change_or_remove(change, wait));
         let admin = self.clone();
         router.route(move |LayoutPlan { force }| admin.clone().describe_plan(force));
         let admin = self.clone();
@@ -116,7 +116,7 @@ impl LayoutAdmin {
         if !force {
             self.check_ready(&mut plan).await?;
         }
-        plan.partition_bytes = partition_bytes(&self.shards, &self.ranges).await;
+        plan.partition_bytes = partition_bytes(&self.shards, &self.reader).await;
         Ok(plan)
     }
 
@@ -158,11 +158,14 @@ impl LayoutAdmin {
         staged.await.map_err(restarted)?;
         drop(deciding);
         self.exchange_members().await?;
-        self.cluster(None).await
+        Ok(self.describe())
     }
 
     /// Changes the state of a member, if that suits what the members that reply know of it.
-    async fn change(&self, change: MemberChange) -> Result<(), RequestError> {
+    pub(super) async fn change(
+        &self,
+        change: MemberChange,
+    ) -> Result<ClusterDescription, RequestError> {
         self.exchange_members().await?;
         let presence = self.presence(change.node).await;
         let rebuilding = match change.state {
@@ -181,21 +184,16 @@ impl LayoutAdmin {
         let changed = changed.map_err(|_| RequestError::Restarted { node: self.node })?;
         changed.map_err(|error| refused(&error))?;
         drop(deciding);
-        self.exchange_members().await
+        self.exchange_members().await?;
+        Ok(self.describe())
     }
 
-    pub(super) async fn cluster(
-        self,
-        change: Option<MemberChange>,
-    ) -> Result<ClusterDescription, RequestError> {
-        if let Some(change) = change {
-            self.change(change).await?;
-        }
+    pub(super) fn describe(&self) -> ClusterDescription {
         let (ring, gossip) = (self.ring.current(), self.members.current());
         let now = self.clock.now();
         let members = gossip.list().iter();
         let reports = Reports::of(&gossip, now).within(ring.layout().lineage());
-        Ok(ClusterDescription {
+        ClusterDescription {
             view: ring.layout().view(),
             moving: ring.moving(),
             waits_for: ring.awaited(&reports).into_iter().collect(),
@@ -203,7 +201,7 @@ impl LayoutAdmin {
             members: members
                 .map(|member| describe(member, &ring, &gossip, now))
                 .collect(),
-        })
+        }
     }
 }
 

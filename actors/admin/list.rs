@@ -17,7 +17,7 @@ use futures::stream::{FuturesUnordered, StreamExt};
 use super::flatten;
 use crate::bridge::{CallError, Peers, Router};
 use crate::cluster::{KnownBuckets, SyncBuckets};
-use crate::runtime::{Board, Clock, RangeReader, ReadRange, Snapshot, StoreRebuild, post_to};
+use crate::runtime::{Board, Clock, RangeReader, Snapshot, StoreReader, StoreRebuild, post_to};
 
 /// Handles lists of keys.
 #[derive(Clone)]
@@ -35,9 +35,9 @@ pub struct ListAdmin {
     /// Whether the store is new, and may lack acknowledged writes.
     pub rebuild: Arc<StoreRebuild>,
     /// Reads this node's store.
-    pub ranges: Addr<RangeReader>,
+    pub reader: StoreReader,
     /// Fetches buckets that are unknown here.
-    pub bucket_sync: Recipient<SyncBuckets>,
+    pub layout_sync: Recipient<SyncBuckets>,
     /// Lists of clients by outcome.
     pub outcomes: Arc<Board<OutcomeCounters>>,
 }
@@ -69,7 +69,7 @@ impl ListAdmin {
             // The sender knows the bucket, and the request does not name the sender.
             self.peers
                 .nodes()
-                .for_each(|peer| post_to(&self.bucket_sync, SyncBuckets(peer)));
+                .for_each(|peer| post_to(&self.layout_sync, SyncBuckets(peer)));
             let name = format!("id {}", list.bucket.0);
             return Err(RequestError::UnknownBucket { name });
         };
@@ -85,8 +85,8 @@ impl ListAdmin {
             });
         }
         let excerpt = Excerpt::new(list, n);
-        let read = self.ranges.send(ReadRange(excerpt.range())).await;
-        Ok(excerpt.answer(ring.layout().view(), flatten(self.node, read)?))
+        let read = self.reader.read(excerpt.range()).await?;
+        Ok(excerpt.answer(ring.layout().view(), read))
     }
 }
 

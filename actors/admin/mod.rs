@@ -1,26 +1,24 @@
 //! Requests for the node itself: status, counters, buckets, ring, lists of keys.
 
-mod buckets;
 mod cancel;
 mod commit;
 mod counters;
 mod founding;
 mod layout;
 mod list;
+mod metadata;
 mod partition_size;
 mod readiness;
 mod removal;
 mod ring;
 mod status;
-mod transfers;
 
-pub use buckets::BucketAdmin;
 pub use founding::routes as founding_routes;
 pub use layout::LayoutAdmin;
 pub use list::{ListAdmin, list_page};
+pub use metadata::MetadataAdmin;
 pub use ring::routes as ring_routes;
 pub use status::{HostFacts, StatusAdmin};
-pub use transfers::TransferAdmin;
 
 use actix::MailboxError;
 use cartwheel::message::client::RequestError;

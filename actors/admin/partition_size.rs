@@ -6,14 +6,14 @@ use std::sync::Arc;
 use actix::Addr;
 use cartwheel::repair::Scrub;
 
-use crate::runtime::{RangeReader, ReadRange};
+use crate::runtime::{RangeReader, StoreReader};
 use crate::shard::ShardDispatcher;
 
 /// The mean bytes of the partitions that this node owns. The trees count the records, and the first ones are a random
 /// sample, since keys are ordered by their hashes.
 pub(super) async fn partition_bytes(
     shards: &Arc<ShardDispatcher>,
-    ranges: &Addr<RangeReader>,
+    reader: &StoreReader,
 ) -> Option<u64> {
     let slices = shards.ring.current().slices_of(shards.node, shards.node);
     let read = shards.read_slices(&slices).await.ok()?.into_iter();
@@ -21,10 +21,9 @@ pub(super) async fn partition_bytes(
         .flat_map(|read| read.slices)
         .filter_map(|(slice, sum, _)| Some((slice.partition, u64::from(sum?.records))));
     let (partitions, records): (BTreeSet<_>, Vec<_>) = sums.unzip();
-    let sample = ranges
-        .send(ReadRange(Scrub::default().range()))
+    let sample = reader
+        .read(Scrub::default().range(false))
         .await
-        .ok()?
         .ok()?
         .entries;
     let bytes: usize = sample

@@ -21,15 +21,11 @@ const REPLY_TIMEOUT: Duration = Duration::from_millis(500);
 type Reply = Result<ClusterDescription, RequestError>;
 
 impl LayoutAdmin {
-    pub(super) async fn cluster_or_remove(
-        self,
-        change: Option<MemberChange>,
-        wait: Duration,
-    ) -> Reply {
-        match change.filter(|change| change.state == MemberState::Removed) {
-            Some(MemberChange { node, .. }) => self.forward(node, Removal::Plain, wait).await,
-            None => self.cluster(change).await,
+    pub(super) async fn change_or_remove(self, change: MemberChange, wait: Duration) -> Reply {
+        if change.state == MemberState::Removed {
+            return self.forward(change.node, Removal::Plain, wait).await;
         }
+        self.change(change).await
     }
 
     pub(super) async fn stage_or_remove(self, change: StagedChange, wait: Duration) -> Reply {
@@ -69,7 +65,7 @@ impl LayoutAdmin {
         let (node, state) = (command.node, MemberState::Removed);
         let (old, is_lost) = (node, true);
         match command.removal {
-            Removal::Plain => self.cluster(Some(MemberChange { node, state })).await,
+            Removal::Plain => self.change(MemberChange { node, state }).await,
             Removal::WithData => self.stage(StagedChange::RemoveWithData { node }).await,
             Removal::Replace { new } => {
                 self.stage(StagedChange::Replace { old, new, is_lost })

@@ -60,11 +60,11 @@ pub struct StatusAdmin {
     /// The members.
     pub members: Members,
     /// The hints for other nodes.
-    pub hints: Arc<Board<HintLedger>>,
+    pub hints: Snapshot<HintLedger>,
     /// Lists of keys by outcome.
     pub lists: Arc<Board<OutcomeCounters>>,
     /// The last complete pass of the scrub.
-    pub scrubbed: Arc<Board<Option<ScrubCounters>>>,
+    pub scrubbed: Snapshot<Option<ScrubCounters>>,
     /// The rebuild of the store.
     pub rebuild: Arc<StoreRebuild>,
     /// The extensions.
@@ -101,7 +101,7 @@ impl StatusAdmin {
             clock: self.clock_status(),
             uptime_ms: self.millis_since(self.started),
             restarts: self.supervision.restarts(),
-            rebuild: self.rebuild.describe(self.shards.clock.now()),
+            rebuild: self.rebuild.describe(),
             shards: described.collect(),
             peers: self.peers(&shards),
             extensions: self.extensions().await,
@@ -184,7 +184,7 @@ impl StatusAdmin {
 
     pub(super) fn hints(&self) -> HintsDescription {
         let clock = &self.shards.clock;
-        let hints = self.hints.lock();
+        let hints = self.hints.read();
         hints.describe(self.identity.node, clock.now(), clock.wall())
     }
 }

@@ -1,46 +1,96 @@
-//! The delivery of the records that an owner has missed.
+//! The delivery of hinted records to their owners.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cartwheel::background::{Foreground, StepReport};
 use cartwheel::coordination::{Known, Missed};
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::limits::RANGE_BYTES_MAX;
-use cartwheel::message::client::RequestError;
+use cartwheel::message::client::{JobKind, RequestError};
 use cartwheel::message::replica::{HintPull, HintsPulled};
+use cartwheel::message::{Message, decode};
+use cartwheel::node::NodeId;
 use cartwheel::store::{Family, HintKey, Range, hint_recorded, successor};
 use futures::future::join_all;
 use tokio::sync::{Semaphore, oneshot};
 
-use super::HintStoreParts;
-use crate::runtime::ReadRange;
+use super::NodeContext;
 use crate::wire::ReplyTo;
 
 /// The time in which an owner has to store one record.
 const HANDOFF_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The time for which a pull waits for a throttled job. The owner pulls again in its next round.
+const ADMISSION_TIMEOUT: Duration = Duration::from_secs(4);
+
 /// The deliveries of a pull, in times of those at once: the owner waits for eight timeouts at most.
 const TURNS_PER_PULL: usize = 8;
 
-impl HintStoreParts {
-    /// Delivers the next records that an owner has missed.
-    pub(super) async fn deliver(&self, pull: HintPull) -> Result<HintsPulled, RequestError> {
-        let (node, at_once) = (self.node, usize::from(pull.at_once));
-        let credits = Arc::new(Semaphore::new(at_once));
-        let read = self.ranges.send(ReadRange(range(&pull))).await;
-        let read = read.unwrap_or(Err(RequestError::Restarted { node }))?;
-        let hints = read.entries.iter();
-        let hints = hints.filter(|(_, value)| !self.forgets(value));
+impl NodeContext {
+    /// Delivers one page of an owner's hints after a cursor, as one step of the job `hints`. `remote` counts the client
+    /// requests of the owner since the last page.
+    pub(super) async fn deliver(
+        &self,
+        owner: NodeId,
+        after: Bytes,
+        remote: Foreground,
+    ) -> Result<HintsPulled, RequestError> {
+        let nothing = |through| HintsPulled {
+            tried: 0,
+            delivered: 0,
+            through,
+        };
+        // Most pulls find no hint, and need no permit.
+        if self
+            .reader
+            .read(range(owner, &after, 1))
+            .await?
+            .entries
+            .is_empty()
+        {
+            return Ok(nothing(Bytes::new()));
+        }
+        let admitted =
+            tokio::time::timeout(ADMISSION_TIMEOUT, self.scheduler.admit(JobKind::Hints));
+        let Ok(Ok(permit)) = admitted.await else {
+            return Ok(nothing(after));
+        };
+        let at_once = permit.grant.concurrency;
+        let page = range(owner, &after, TURNS_PER_PULL * usize::from(at_once));
+        let read = self.reader.read(page).await?;
+        let hints = read
+            .entries
+            .iter()
+            .filter(|(_, value)| !self.forgets(value));
         let hints = hints.filter_map(|(key, _)| HintKey::parse(key).ok());
-        let hand_offs = hints.map(|hint| self.hand_off(hint, None, &credits));
-        let delivered = join_all(hand_offs).await;
+        let report = self.hand_off_all(hints, None, at_once).await;
+        permit.finish(StepReport { remote, ..report });
         let last = read.entries.last().filter(|_| !read.whole);
         Ok(HintsPulled {
-            tried: u32::try_from(delivered.len()).unwrap_or(u32::MAX),
-            delivered: delivered.into_iter().map(u32::from).sum(),
+            tried: report.outcome.tried,
+            delivered: report.outcome.delivered,
             through: last.map_or_else(Bytes::new, |(key, _)| key.clone()),
         })
+    }
+
+    /// Delivers records, so many at a time, unless `known` proves that the owners have them.
+    pub(super) async fn hand_off_all(
+        &self,
+        hints: impl Iterator<Item = HintKey>,
+        known: Option<&Known>,
+        at_once: u16,
+    ) -> StepReport {
+        let credits = Arc::new(Semaphore::new(at_once.into()));
+        let hand_offs = hints.map(|hint| self.hand_off(hint, known.cloned(), &credits));
+        let mut report = StepReport::default();
+        for bytes in join_all(hand_offs).await {
+            report.outcome.tried += 1;
+            report.outcome.delivered += u32::from(bytes.is_some());
+            report.bytes += bytes.unwrap_or(0);
+        }
+        report
     }
 
     /// Whether a planted bug hides a hint: one that was recorded before this node has started.
@@ -53,43 +103,37 @@ impl HintStoreParts {
         recorded.is_none_or(|recorded| recorded.0 + age_ms < clock.wall().0)
     }
 
-    /// Delivers one record, unless `known` proves that the owners have it. Returns whether the owner has it.
-    pub(super) async fn hand_off(
+    /// Returns the bytes of the record, if the owner has it now.
+    async fn hand_off(
         &self,
         hint: HintKey,
         known: Option<Known>,
         credits: &Arc<Semaphore>,
-    ) -> bool {
-        let HintKey { owner, key } = hint;
-        let ring = self.shards.ring.current();
-        let Some(bucket) = ring.bucket_of(key.bucket()) else {
-            return false;
-        };
-        let target = ring.target(bucket, &key.key());
-        let Ok(credit) = Arc::clone(credits).acquire_owned().await else {
-            return false;
-        };
+    ) -> Option<u64> {
+        let (HintKey { owner, key }, ring) = (hint, self.ring());
+        let target = ring.target(ring.bucket_of(key.bucket())?, &key.key());
+        let credit = Arc::clone(credits).acquire_owned().await.ok()?;
         let (sender, handed_off) = oneshot::channel();
         let reply_to = ReplyTo::local(self.node, sender, credit);
-        let deadline = self.shards.clock.now().after(HANDOFF_TIMEOUT);
         let missed = Missed {
             owner,
             target,
             known,
         };
-        self.shards.hand_off(reply_to, missed, deadline);
-        matches!(handed_off.await, Ok(Ok(_)))
+        self.shards
+            .hand_off(reply_to, missed, self.now().after(HANDOFF_TIMEOUT));
+        decode(HintPull::KIND, &handed_off.await.ok()?.ok()?.into_bytes()).ok()
     }
 }
 
-/// The hints behind the last one that the owner knows of.
-fn range(pull: &HintPull) -> Range {
-    let (first, until) = HintKey::range_of(pull.owner);
+/// Key range of the owner's hints after its cursor.
+fn range(owner: NodeId, after: &Bytes, entries_max: usize) -> Range {
+    let (first, until) = HintKey::range_of(owner);
     Range {
         family: Family::Hints,
-        from: first.max(successor(&pull.after)),
+        from: first.max(successor(after)),
         until,
-        entries_max: TURNS_PER_PULL * usize::from(pull.at_once),
+        entries_max,
         bytes_max: RANGE_BYTES_MAX,
     }
 }

@@ -1,150 +1,206 @@
-//! Hinted handoff (REPLICATION.md, section 7).
+//! The job `hints`: hinted handoff (the Dynamo paper, 4.6; REPLICATION.md, section 7).
 //!
 //! ```text
 //!   owner ── HintPull ──► node with hints ── HandOff ──► coordinator ── ReplicaPut ──► owner
 //!         ◄── delivered ──                ◄─ removed ───             ◄── synced ──────
 //! ```
 //!
-//! A hint names an owner and a record that it has missed; the replicas write them. The owner pulls from
-//! every peer in turn, so it decides how much it gets. The records travel like those of any write.
-//!
-//! The actor counts the stored hints again and again: for `cartwheel hints`, and for the replicas, which
-//! stop recording them at a bound. A restart loses pulls in progress, which the next round repeats.
+//! A hint names an owner and a record that the owner has missed. Each owner pulls from all its peers, and the records
+//! travel like those of any write. The actor also scans the stored hints, for `cartwheel hints` and for the quota of the
+//! replicas. A restart loses the pulls in progress, which the next round repeats.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{
-    Actor, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message, ResponseActFuture,
-    Supervised, WrapFuture,
+    Actor, ActorFutureExt, AsyncContext, Context, Handler, ResponseActFuture, Supervised,
+    WrapFuture,
 };
-use cartwheel::background::DeliveryPace;
-use cartwheel::hints::{HintBounds, HintCounts, HintLedger, HintRoom, HintSurvey};
-use cartwheel::message::client::RequestError;
+use bytes::Bytes;
+use cartwheel::background::{Foreground, JobProgress, RemoteLoad};
+use cartwheel::hints::{HintCounts, HintLedger, HintRoom, HintSurvey};
+use cartwheel::message::client::{JobKind, RequestError};
 use cartwheel::message::replica::{HintPull, HintsPulled};
 use cartwheel::node::NodeId;
-use cartwheel::time::Moment;
 
-use super::foreground::foreground;
-use crate::bridge::{Peers, Router};
-use crate::runtime::{Board, RangeReader, ReadRange, Snapshot};
-use crate::shard::ShardDispatcher;
+use super::context::NodeContext;
+use super::dirty_slices::{marks_for, post_removals};
+use crate::bridge::{Call, CallError};
+use crate::runtime::StoreReader;
 
-/// The shortest time between two surveys: people watch the figures.
-const SURVEY_PAUSE_MIN: Duration = Duration::from_secs(1);
+/// The shortest time between two scans: people watch the stats.
+const SCAN_INTERVAL_MIN: Duration = Duration::from_secs(1);
 
-/// The time between two surveys of many hints, in times of a survey: they take a twentieth of a reader.
-const SURVEY_PAUSE_FACTOR: u32 = 19;
+/// Scans take a twentieth of a reader at most. They bypass the scheduler: the quota must hold while the job is paused.
+const SCAN_INTERVAL_FACTOR: u32 = 19;
 
-/// The dependencies of a hint store.
-#[derive(Clone)]
-pub struct HintStoreParts {
-    /// This node.
-    pub node: NodeId,
-    /// The time between two rounds of pulls.
-    pub round: Duration,
-    /// The most bytes of hints.
-    pub bounds: HintBounds,
-    /// The rests while records are handed on, against those of a rebuild.
-    pub move_rest_factor: u32,
-    /// The room for more hints, which the replicas read.
-    pub room: Snapshot<HintRoom>,
-    /// The count and the deliveries, which everybody reads.
-    pub ledger: Arc<Board<HintLedger>>,
-    /// The newest settled epoch in which nothing was left to hand on; 0 while something is. Peers get to know it.
-    pub handed_on: Arc<Board<u64>>,
-    /// The nodes that may have hints for this one.
-    pub peers: Peers,
-    /// Those that deliver records now.
-    pub delivering: Arc<Board<BTreeSet<NodeId>>>,
-    /// The coordinators, which deliver the records.
-    pub shards: Arc<ShardDispatcher>,
-    /// Reads the hints.
-    pub ranges: Addr<RangeReader>,
-}
+/// More than a page takes if each delivery times out.
+const PULL_TIMEOUT: Duration = Duration::from_secs(45);
 
-/// Pulls the records that this node has missed, delivers those that others have missed, and counts them.
+/// The time between two replays of the hints for former members.
+const REPLAY_INTERVAL: Duration = Duration::from_secs(5);
+
 pub struct HintStoreActor {
-    parts: HintStoreParts,
-    /// Deliveries at the same time, to all owners.
-    pace: DeliveryPace,
-    /// Pulls in progress, which share them.
-    pulls: u16,
+    node: Arc<NodeContext>,
+    stats: HintLedger,
+    /// The most hints since there were none.
+    backlog_max: u64,
+    /// The client load of the owners that pull from this node.
+    loads: BTreeMap<NodeId, RemoteLoad>,
+    /// Where the next pull from each peer begins, so that undeliverable records hold up no others.
+    cursors: BTreeMap<NodeId, Bytes>,
+    pulling: BTreeSet<NodeId>,
 }
 
 impl HintStoreActor {
-    /// A hint store without pulls in progress.
-    pub fn new(parts: HintStoreParts) -> Self {
+    pub fn new(node: Arc<NodeContext>) -> Self {
+        node.published.delivering.replace(BTreeSet::new());
         Self {
-            parts,
-            pace: DeliveryPace::default(),
-            pulls: 0,
+            stats: HintLedger::clone(&node.published.hint_stats.read()),
+            backlog_max: 0,
+            loads: BTreeMap::new(),
+            cursors: BTreeMap::new(),
+            pulling: BTreeSet::new(),
+            node,
         }
     }
 
-    /// Adds the handler of pulls.
-    pub fn routes(node: NodeId, actor: &Addr<Self>, router: &mut Router) {
-        let own = actor.clone();
-        router.route(move |pull: HintPull| {
-            let pulled = own.send(Pull(pull));
-            async move {
-                let pulled = pulled.await;
-                pulled.unwrap_or(Err(RequestError::Restarted { node }))
+    fn pull_later(&mut self, context: &mut Context<Self>) {
+        let round = Duration::from_millis(self.node.config.hint_round_ms.into());
+        context.run_later(round, |actor, context| {
+            for peer in actor.node.peers.nodes().collect::<Vec<_>>() {
+                if actor.pulling.insert(peer) {
+                    actor.pull(peer, context);
+                }
             }
+            actor.pull_later(context);
         });
     }
 
-    fn survey(&mut self, context: &mut Context<Self>) {
-        let started = self.parts.shards.clock.now();
-        let counts = count(self.parts.ranges.clone()).into_actor(self);
-        let counted = move |counts, actor: &mut Self, context: &mut Context<Self>| {
-            actor.counted(counts, started, context);
+    /// Pulls until a peer has no more hints for this node, or could deliver none.
+    fn pull(&mut self, peer: NodeId, context: &mut Context<Self>) {
+        let Foreground { answered, slow } = self.node.shards.foreground();
+        let pull = HintPull {
+            owner: self.node.node,
+            after: self.cursors.get(&peer).cloned().unwrap_or_default(),
+            requests: (answered, slow),
         };
-        context.spawn(counts.map(counted));
-    }
-
-    /// Takes the result of a survey, and starts the next one after a pause.
-    fn counted(
-        &mut self,
-        counts: Result<HintCounts, RequestError>,
-        started: Moment,
-        context: &mut Context<Self>,
-    ) {
-        let now = self.parts.shards.clock.now();
-        match counts {
-            Ok(counts) => {
-                let shards = self.parts.shards.shards();
-                let room = HintRoom::new(self.parts.bounds, &counts, shards);
-                self.parts.room.replace(room);
-                self.parts.ledger.lock().counted(counts, now);
+        let peers = self.node.peers.clone();
+        let pulled = async move { peers.call_within(peer, pull, PULL_TIMEOUT).await };
+        context.spawn(pulled.into_actor(self).map(move |pulled, actor, context| {
+            let has_more = actor.pulled(peer, pulled);
+            actor.publish_delivering(peer, has_more);
+            if has_more {
+                actor.pull(peer, context);
+            } else {
+                actor.pulling.remove(&peer);
             }
-            Err(error) => tracing::warn!(%error, "could not count the hints"),
-        }
-        let pause = now.since(started) * SURVEY_PAUSE_FACTOR;
-        context.run_later(pause.max(SURVEY_PAUSE_MIN), Self::survey);
+        }));
     }
 
-    /// Takes the outcome of a pull.
-    fn delivered(&mut self, owner: NodeId, pulled: &HintsPulled) {
-        if pulled.tried > 0 {
-            let (shards, ledger) = (&self.parts.shards, &self.parts.ledger);
-            self.pace.observe(pulled.into(), foreground(shards));
-            let now = shards.clock.now();
-            ledger.lock().delivered(owner, pulled.delivered.into(), now);
+    /// Returns whether the peer has more to deliver.
+    fn pulled(&mut self, peer: NodeId, pulled: Result<HintsPulled, CallError>) -> bool {
+        match pulled {
+            Ok(HintsPulled {
+                delivered, through, ..
+            }) => {
+                let has_more = delivered > 0 && !through.is_empty();
+                self.cursors.insert(peer, through);
+                return has_more;
+            }
+            Err(CallError::Unreachable { .. }) => {}
+            Err(error) => tracing::warn!(%peer, %error, "could not pull hints from a peer"),
+        }
+        false
+    }
+
+    fn publish_delivering(&self, peer: NodeId, delivers: bool) {
+        let published = &self.node.published.delivering;
+        if published.read().contains(&peer) != delivers {
+            published.replace(&*published.current() ^ &BTreeSet::from([peer]));
+        }
+    }
+
+    fn scan(&mut self, context: &mut Context<Self>) {
+        let (began, reader) = (self.node.now(), self.node.reader.clone());
+        context.spawn(
+            count(reader)
+                .into_actor(self)
+                .map(move |counts, actor, context| {
+                    match counts {
+                        Ok(counts) => actor.counted(counts),
+                        Err(error) => tracing::warn!(%error, "could not count the hints"),
+                    }
+                    let interval = actor.node.now().since(began) * SCAN_INTERVAL_FACTOR;
+                    context.run_later(interval.max(SCAN_INTERVAL_MIN), Self::scan);
+                }),
+        );
+    }
+
+    fn counted(&mut self, counts: HintCounts) {
+        let node = &self.node;
+        let quota = HintRoom::new(node.config.hint_bounds(), &counts, node.shards.shards());
+        node.published.hint_quota.replace(quota);
+        self.stats.counted(counts, node.now());
+        node.published.hint_stats.replace(self.stats.clone());
+        let backlog = self.stats.backlog();
+        if backlog > 0 || self.backlog_max > 0 {
+            let total = if backlog == 0 {
+                0
+            } else {
+                self.backlog_max.max(backlog)
+            };
+            self.backlog_max = total;
+            node.scheduler.set_progress(
+                JobKind::Hints,
+                JobProgress {
+                    done: total - backlog,
+                    total,
+                },
+            );
+            let owner = self
+                .stats
+                .owners()
+                .first()
+                .map(|owner| format!("{owner} to pull its hints"));
+            node.scheduler.set_wait(JobKind::Hints, owner);
         }
     }
 }
 
-/// Counts the stored hints.
-async fn count(ranges: Addr<RangeReader>) -> Result<HintCounts, RequestError> {
-    let mut survey = HintSurvey::default();
+async fn count(reader: StoreReader) -> Result<HintCounts, RequestError> {
+    let mut scan = HintSurvey::default();
     loop {
-        let read = ranges.send(ReadRange(survey.range())).await;
-        let read = read.unwrap_or(Err(RequestError::overloaded()))?;
-        if let Some(counts) = survey.count(&read) {
+        if let Some(counts) = scan.count(&reader.read(scan.range()).await?) {
             return Ok(counts);
         }
+    }
+}
+
+impl NodeContext {
+    /// Replays the hints for former members to the current owners: nobody pulls them. Where all owners of a key were lost,
+    /// only fallbacks have the writes since.
+    async fn replay_for_former_members(&self) -> Result<(), RequestError> {
+        let (ring, stats) = (self.ring(), self.published.hint_stats.current());
+        let is_former = |owner: &NodeId| ring.layout().member(*owner).is_none();
+        for owner in stats.owners().into_iter().filter(is_former) {
+            let (mut after, mut delivered) = (Bytes::new(), 0);
+            while !self.is_paused(JobKind::Hints) {
+                let page = self.deliver(owner, after, Foreground::default()).await?;
+                (after, delivered) = (page.through, delivered + page.delivered);
+                if after.is_empty() {
+                    tracing::info!(%owner, delivered, "replayed the hints of a former member to the current owners");
+                    break;
+                }
+            }
+        }
+        // Otherwise only an exchange with its owner removes a dirty slice.
+        for owner in stats.dirty_owners().into_iter().filter(is_former) {
+            let dirty = self.reader.read(marks_for(owner)).await?.entries;
+            post_removals(&self.shards, dirty.into_iter().map(|(key, _)| key));
+        }
+        Ok(())
     }
 }
 
@@ -152,40 +208,45 @@ impl Actor for HintStoreActor {
     type Context = Context<Self>;
 
     fn started(&mut self, context: &mut Self::Context) {
-        // One future per incarnation: a panic in it restarts the actor.
-        let pulls = self.parts.clone().pull_always();
-        context.spawn(actix::fut::wrap_future(pulls));
-        let strays = self.parts.clone().hand_on_always();
-        context.spawn(actix::fut::wrap_future(strays));
-        self.survey(context);
+        self.pull_later(context);
+        self.scan(context);
+        let node = Arc::clone(&self.node);
+        context.spawn(actix::fut::wrap_future(async move {
+            loop {
+                tokio::time::sleep(REPLAY_INTERVAL).await;
+                if let Err(error) = node.replay_for_former_members().await {
+                    tracing::warn!(%error, "could not read the hints for former members");
+                }
+            }
+        }));
     }
 }
 
 impl Supervised for HintStoreActor {
     fn restarting(&mut self, _: &mut Self::Context) {
-        *self = Self::new(self.parts.clone());
+        *self = Self::new(Arc::clone(&self.node));
     }
 }
 
-/// Delivers records to the owner that asks.
-#[derive(Message)]
-#[rtype(result = "Result<HintsPulled, RequestError>")]
-struct Pull(HintPull);
-
-impl Handler<Pull> for HintStoreActor {
+impl Handler<Call<HintPull>> for HintStoreActor {
     type Result = ResponseActFuture<Self, Result<HintsPulled, RequestError>>;
 
-    fn handle(&mut self, Pull(pull): Pull, _: &mut Self::Context) -> Self::Result {
-        self.pulls += 1;
-        let at_once = (self.pace.at_once() / self.pulls).min(pull.at_once).max(1);
-        let (parts, owner) = (self.parts.clone(), pull.owner);
-        let pulled = async move { parts.deliver(HintPull { at_once, ..pull }).await };
-        let pulled = pulled.into_actor(self);
-        Box::pin(pulled.map(move |ended: Result<_, RequestError>, actor, _| {
-            actor.pulls -= 1;
-            let pulled = ended?;
-            actor.delivered(owner, &pulled);
-            Ok(pulled)
+    fn handle(&mut self, Call(pull): Call<HintPull>, _: &mut Self::Context) -> Self::Result {
+        let (node, owner) = (Arc::clone(&self.node), pull.owner);
+        let remote = self.loads.entry(owner).or_default().observe(pull.requests);
+        let page = async move { node.deliver(owner, pull.after, remote).await };
+        Box::pin(page.into_actor(self).map(move |page, actor, _| {
+            if let Ok(HintsPulled {
+                delivered: records @ 1..,
+                ..
+            }) = &page
+            {
+                actor
+                    .stats
+                    .delivered(owner, (*records).into(), actor.node.now());
+                actor.node.published.hint_stats.replace(actor.stats.clone());
+            }
+            page
         }))
     }
 }

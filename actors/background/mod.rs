@@ -1,18 +1,35 @@
-//! Repair of records that owners have missed: by hints, and by comparing trees.
+//! Background jobs. Each asks the scheduler before every step, so that one throttle bounds their sum (decision 74).
+//!
+//! | job | runs in | decides |
+//! |---|---|---|
+//! | rebuild, rebalance | `transfer.rs` | `src/transfer/` |
+//! | hints | `hint_store.rs` | `src/hints/` |
+//! | cleanup | `cleanup.rs` | `src/transfer/cleanup.rs` |
+//! | repair | `anti_entropy.rs` | `src/repair/` |
+//! | gc | `gc.rs` | `src/gc/` |
+//! | scrub | `scrub.rs` | `src/repair/scrub.rs` |
 
 mod anti_entropy;
-mod comparison;
+mod cleanup;
+mod context;
 mod deliveries;
-mod dirty_marks;
-mod foreground;
+mod dirty_slices;
+mod exchange;
+mod gc;
 mod hint_store;
-mod pulls;
+mod job;
 mod record_pulls;
+mod scheduler;
 mod scrub;
-mod strays;
-mod tombstones;
+mod transfer;
 mod trees;
 
-pub use anti_entropy::{AntiEntropyActor, AntiEntropyParts};
-pub use hint_store::{HintStoreActor, HintStoreParts};
-pub use scrub::ScrubActor;
+pub use anti_entropy::AntiEntropyActor;
+pub use cleanup::cleanup;
+pub use context::{NodeContext, Published};
+pub use gc::GcActor;
+pub use hint_store::HintStoreActor;
+pub use job::JobActor;
+pub use scheduler::{SchedulerActor, SchedulerHandle};
+pub use scrub::scrub;
+pub use transfer::TransferActor;

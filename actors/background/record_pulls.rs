@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cartwheel::background::{CopyStep, Delivered, Foreground};
+use cartwheel::background::{Delivered, Foreground, RemoteLoad, StepReport};
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::merkle::TreeNode;
 use cartwheel::message::client::RequestError;
@@ -19,10 +19,8 @@ use cartwheel::time::Moment;
 use cartwheel::version::Record;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
-use super::AntiEntropyParts;
-use super::comparison::{ComparisonError, REPLY_TIMEOUT};
-use super::foreground::foreground;
-use crate::runtime::ReadRange;
+use super::NodeContext;
+use super::exchange::{ComparisonError, REPLY_TIMEOUT};
 use crate::shard::Requester;
 use crate::wire::ReplyTo;
 
@@ -36,20 +34,25 @@ pub(super) struct Pulled {
     pub(super) merged: Delivered,
     /// Own records that were read.
     pub(super) compared: u64,
-    /// The requests of the peer's clients.
-    requests: Foreground,
+    /// The bytes of the records that the peer has sent.
+    bytes: u64,
+    /// The peer's answered and slow client requests, if it was asked for records.
+    requests: Option<(u64, u64)>,
     /// Whether the peer has sent every record that it had.
     is_whole: bool,
 }
 
 impl Pulled {
-    /// The pull as a step of a copy.
-    pub(super) fn step(&self, began: Moment) -> CopyStep {
-        CopyStep {
-            began,
+    pub(super) fn report(&self, load: &mut RemoteLoad, delay_factor: u32) -> StepReport {
+        StepReport {
             outcome: self.merged,
             read: self.compared,
-            requests: self.requests,
+            bytes: self.bytes,
+            remote: self
+                .requests
+                .map(|requests| load.observe(requests))
+                .unwrap_or_default(),
+            delay_factor,
         }
     }
 
@@ -65,17 +68,21 @@ impl Pulled {
     }
 }
 
-impl AntiEntropyParts {
+impl NodeContext {
     /// Reads the records that a peer lacks.
     pub(super) async fn records_pull(
-        self,
+        self: Arc<Self>,
         pull: RecordsPull,
     ) -> Result<RecordsPulled, RequestError> {
-        let mut reply = RecordsReply::new(pull, self.partition_bits(), self.forgettable.current());
+        let mut reply = RecordsReply::new(
+            pull,
+            self.partition_bits(),
+            self.published.gc_watermark.current(),
+        );
         while let Some(range) = reply.range() {
-            reply.read(self.read(range).await?);
+            reply.read(self.reader.read(range).await?);
         }
-        let Foreground { answered, slow } = foreground(&self.shards);
+        let Foreground { answered, slow } = self.shards.foreground();
         Ok(RecordsPulled {
             requests: (answered, slow),
             ..reply.finish(self.opening())
@@ -92,7 +99,8 @@ impl AntiEntropyParts {
         let mut pulled = Pulled {
             merged: Delivered::default(),
             compared: 0,
-            requests: Foreground::default(),
+            bytes: 0,
+            requests: None,
             is_whole: true,
         };
         let mut rounds = PullRounds::new(nodes);
@@ -135,7 +143,8 @@ impl AntiEntropyParts {
         while let Some(pull) = pulling.next() {
             let call = self.peers.call_within(peer, pull, REPLY_TIMEOUT);
             let reply: RecordsPulled = call.await?;
-            (pulled.requests.answered, pulled.requests.slow) = reply.requests;
+            pulled.requests = Some(reply.requests);
+            pulled.bytes += bytes_of(&reply.records);
             pulling.take(&reply, self.partition_bits())?;
             pulled.merged += self.merge(reply.records, exchange).await;
         }
@@ -161,7 +170,7 @@ impl AntiEntropyParts {
         let contents = ContentsRead::new(node, self.partition_bits(), theirs);
         let mut contents = contents.telling(detail, exchange.own_clock(node.slice));
         loop {
-            let read = self.read(contents.range()).await?;
+            let read = self.reader.read(contents.range()).await?;
             pulled.compared += read.entries.len() as u64;
             if let Some(contents) = contents.read(&read) {
                 return Ok(contents);
@@ -234,15 +243,9 @@ impl AntiEntropyParts {
     /// Locates a key of a bucket that this node knows.
     pub(super) fn target(&self, key: Bytes) -> Option<Target> {
         let key = StoredKey::parse(key).ok()?;
-        let ring = self.shards.ring.current();
+        let ring = self.ring();
         let target = ring.target(ring.bucket_of(key.bucket())?, &key.key());
         (target.stored == key && target.owners().contains(&self.node)).then_some(target)
-    }
-
-    pub(super) async fn read(&self, range: Range) -> Result<RangeRead, RequestError> {
-        let node = self.node;
-        let read = self.ranges.send(ReadRange(range)).await;
-        read.unwrap_or(Err(RequestError::Restarted { node }))
     }
 
     pub(super) fn partition_bits(&self) -> u8 {
@@ -264,4 +267,11 @@ fn command(requester: Requester, target: &Target, action: Action) -> Command<Req
         stands_in_for: None,
         action,
     }
+}
+
+fn bytes_of(entries: &[(Bytes, Bytes)]) -> u64 {
+    entries
+        .iter()
+        .map(|(key, record)| (key.len() + record.len()) as u64)
+        .sum()
 }

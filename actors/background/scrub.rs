@@ -1,140 +1,113 @@
-//! The scrub: it reads all records of the node against their checksums, at a bounded rate, and removes the
-//! tombstones and ghosts that nobody needs any more.
+//! The job `scrub`: it verifies the checksums of all records of the node, and passes tombstones to `GcActor`.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::{Actor, AsyncContext, Context, Supervised};
+use actix::Addr;
+use cartwheel::background::{Delivered, JobProgress, StepReport};
 use cartwheel::counters::ScrubCounters;
-use cartwheel::entropy::Entropy;
-use cartwheel::gc::SliceClocks;
 use cartwheel::key::KeyHash;
 use cartwheel::limits::RANGE_BYTES_MAX;
-use cartwheel::message::client::RequestError;
+use cartwheel::message::client::{JobKind, RequestError};
 use cartwheel::repair::{Scrub, Scrubbed};
 use cartwheel::replica::Action;
 use cartwheel::store::StoredKey;
-use cartwheel::version::Origin;
 use tokio::time::sleep;
 
-use super::AntiEntropyParts;
-use super::foreground::foreground;
+use super::context::NodeContext;
+use super::gc::{Collect, GcActor};
+use super::scheduler::RESUME_POLL;
 
-/// Origins that records wait for, between two rounds of forgetting.
-const AWAITED_ORIGINS_MAX: usize = 256;
+/// The time from the end of a pass to the next one: a small store is read once a second.
+const PASS_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The shortest time from the end of a pass to the next one: a small store is read once a second.
-const PASS_PAUSE: Duration = Duration::from_secs(1);
-
-/// Reads all records again and again.
-pub struct ScrubActor {
-    parts: AntiEntropyParts,
-    entropy: Box<dyn Entropy + Send>,
-}
-
-impl ScrubActor {
-    /// A scrub that begins at a random partition after each start: a pass may take longer than a node runs.
-    pub fn new(parts: AntiEntropyParts, entropy: Box<dyn Entropy + Send>) -> Self {
-        Self { parts, entropy }
+/// Begins at a random partition: a pass may take longer than a node runs.
+pub async fn scrub(node: Arc<NodeContext>, gc: Addr<GcActor>) {
+    let first = KeyHash(node.entropy.fork().next_u64()).partition(node.partition_bits());
+    let mut scrub = Scrub::from_partition(first.0);
+    // The first pass is partial, so its count says nothing.
+    pass(&node, &gc, &mut scrub).await;
+    loop {
+        let counted = pass(&node, &gc, &mut scrub).await;
+        node.published.scrubbed.replace(Some(counted));
+        let (done, total) = (0, counted.records);
+        node.scheduler
+            .set_progress(JobKind::Scrub, JobProgress { done, total });
+        sleep(PASS_INTERVAL).await;
     }
 }
 
-impl Actor for ScrubActor {
-    type Context = Context<Self>;
-
-    fn started(&mut self, context: &mut Self::Context) {
-        let first = KeyHash(self.entropy.next_u64()).partition(self.parts.partition_bits());
-        // One future per incarnation: a panic in it restarts the actor.
-        let scrub = self
-            .parts
-            .clone()
-            .scrub_always(Scrub::from_partition(first.0));
-        context.spawn(actix::fut::wrap_future(scrub));
-    }
-}
-
-impl Supervised for ScrubActor {}
-
-impl AntiEntropyParts {
-    async fn scrub_always(self, mut scrub: Scrub) {
-        // The first pass is partial, so its count says nothing.
-        self.pass(&mut scrub).await;
-        loop {
-            let counted = self.pass(&mut scrub).await;
-            *self.scrubbed.lock() = Some(counted);
-            sleep(PASS_PAUSE).await;
-        }
-    }
-
-    /// Reads up to the last record.
-    async fn pass(&self, scrub: &mut Scrub) -> ScrubCounters {
-        let (mut counted, mut unreadable) = (ScrubCounters::default(), BTreeSet::new());
-        loop {
-            scrub.observe(foreground(&self.shards));
-            let Some(scrubbed) = self.scrub(scrub, &mut unreadable).await else {
-                sleep(self.pause_after(RANGE_BYTES_MAX as u64)).await;
-                continue;
-            };
-            counted += scrubbed.counters;
-            sleep(self.pause_after(scrubbed.counters.bytes)).await;
-            if scrubbed.is_last {
-                *self.unreadable.lock() = unreadable;
-                return counted;
-            }
-        }
-    }
-
-    fn pause_after(&self, bytes: u64) -> Duration {
-        Duration::from_secs_f64(bytes as f64 / self.scrub_bytes_per_second as f64)
-    }
-
-    /// Reads the next range, repairs its corrupt records, and forgets what may go. `None` if it can't be read.
-    async fn scrub(&self, scrub: &mut Scrub, unreadable: &mut BTreeSet<u16>) -> Option<Scrubbed> {
-        let forgettable = self.forgettable.current();
-        let scrubbed = match self.read(scrub.range()).await {
-            Ok(read) => scrub.read(&read, &forgettable),
-            Err(error) => {
-                tracing::warn!(%error, "could not read a range of records");
-                if matches!(error, RequestError::StoreFailed { .. })
-                    && let Some(partition) = scrub.failed()
-                {
-                    unreadable.insert(partition);
-                    self.unreadable.lock().insert(partition);
-                }
-                return None;
-            }
+/// Reads up to the last record.
+async fn pass(node: &NodeContext, gc: &Addr<GcActor>, scrub: &mut Scrub) -> ScrubCounters {
+    let (mut counted, mut unreadable) = (ScrubCounters::default(), BTreeSet::new());
+    loop {
+        let Some(scrubbed) = step(node, scrub, &mut unreadable).await else {
+            continue;
         };
-        self.repair(&scrubbed.corrupt).await;
-        self.note(&scrubbed.awaited);
-        self.forget(&scrubbed.forgettable, &forgettable).await;
-        Some(scrubbed)
+        counted += scrubbed.counters;
+        rewrite(node, &scrubbed.corrupt).await;
+        let (keys, awaited) = (scrubbed.forgettable, scrubbed.awaited);
+        if !keys.is_empty() || !awaited.is_empty() {
+            // What a restart of the actor loses, the next pass finds again.
+            let _ = gc.send(Collect { keys, awaited }).await;
+        }
+        if scrubbed.is_last {
+            node.published.unreadable.replace(unreadable);
+            return counted;
+        }
     }
+}
 
-    /// Repairs corrupt records from the cache, else from other owners. A read alone would get the cached copy, and
-    /// leave the disk as it is.
-    async fn repair(&self, keys: &[StoredKey]) {
-        let commands = keys.iter().filter_map(|key| {
-            tracing::warn!(key = %key.key().escape_ascii(), "a record is corrupt");
-            Some((self.target(key.as_bytes().clone())?, Action::Rewrite))
-        });
-        self.execute(commands.collect()).await;
+/// Reads the next range. `None` if it can't be read, or the job is paused.
+async fn step(
+    node: &NodeContext,
+    scrub: &mut Scrub,
+    unreadable: &mut BTreeSet<u16>,
+) -> Option<Scrubbed> {
+    let Ok(permit) = node.scheduler.admit(JobKind::Scrub).await else {
+        sleep(RESUME_POLL).await;
+        return None;
+    };
+    let watermark = node.published.gc_watermark.current();
+    let read = node
+        .reader
+        .read(scrub.range(permit.grant.is_under_load))
+        .await;
+    let scrubbed = read.map(|read| scrub.read(&read, &watermark));
+    // A failed read counts as a whole range, so that it is not repeated at once.
+    let counters = scrubbed.as_ref().map(|scrubbed| scrubbed.counters);
+    let (records, bytes) =
+        counters.map_or((0, RANGE_BYTES_MAX as u64), |own| (own.records, own.bytes));
+    let tried = u32::try_from(records).unwrap_or(u32::MAX);
+    let outcome = Delivered {
+        tried,
+        delivered: tried,
+    };
+    permit.finish(StepReport {
+        outcome,
+        bytes,
+        ..StepReport::default()
+    });
+    if let Err(error) = &scrubbed {
+        tracing::warn!(%error, "could not read a range of records");
+        if matches!(error, RequestError::StoreFailed { .. })
+            && let Some(partition) = scrub.failed()
+        {
+            unreadable.insert(partition);
+            let published = &node.published.unreadable;
+            published.replace(&*published.current() | unreadable);
+        }
     }
+    scrubbed.ok()
+}
 
-    /// Notes the origins that records wait for. Those beyond the limit are found again by a later pass.
-    fn note(&self, origins: &BTreeSet<Origin>) {
-        let mut awaited = self.awaited.lock();
-        let room = AWAITED_ORIGINS_MAX.saturating_sub(awaited.len());
-        awaited.extend(origins.iter().take(room));
-    }
-
-    /// Removes tombstones and ghosts, unless their records have changed since.
-    async fn forget(&self, keys: &[StoredKey], forgettable: &SliceClocks) {
-        let commands = keys.iter().filter_map(|key| {
-            let target = self.target(key.as_bytes().clone())?;
-            let clock = Arc::clone(forgettable.get(&key.slice())?);
-            Some((target, Action::Forget(clock)))
-        });
-        self.execute(commands.collect()).await;
-    }
+/// Repairs corrupt records from the cache, else from other owners. A read alone would get the cached copy, and leave the
+/// disk as it is.
+async fn rewrite(node: &NodeContext, keys: &[StoredKey]) {
+    let actions = keys.iter().filter_map(|key| {
+        tracing::warn!(key = %key.key().escape_ascii(), "a record is corrupt");
+        Some((node.target(key.as_bytes().clone())?, Action::Rewrite))
+    });
+    node.execute(actions.collect()).await;
 }

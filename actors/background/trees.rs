@@ -16,16 +16,16 @@ use cartwheel::node::{NodeId, ShardId};
 use cartwheel::store::{Family, Range, SliceId, StoredKey, hint_recorded};
 use cartwheel::time::WallTime;
 
-use super::AntiEntropyParts;
-use super::dirty_marks::{marks_for, post_removals};
+use super::NodeContext;
+use super::dirty_slices::{marks_for, post_removals};
 use crate::bridge::Router;
 use crate::cluster::SaveMark;
 use crate::runtime::post;
 use crate::shard::{ReadSums, ShardDispatcher};
 
-impl AntiEntropyParts {
+impl NodeContext {
     /// Adds the handlers of requests from other owners.
-    pub fn routes(self, router: &mut Router) {
+    pub fn routes(self: Arc<Self>, router: &mut Router) {
         let own = self.clone();
         router.route(move |roots: TreeRoots| own.clone().roots(roots));
         let own = self.clone();
@@ -35,7 +35,7 @@ impl AntiEntropyParts {
         router.route(move |pull: RecordsPull| self.clone().records_pull(pull));
     }
 
-    async fn roots(self, request: TreeRoots) -> Result<TreeRootsRead, RequestError> {
+    async fn roots(self: Arc<Self>, request: TreeRoots) -> Result<TreeRootsRead, RequestError> {
         let (owner, as_of) = (request.owner, self.shards.clock.wall());
         // A restart would forget it. The reply does not wait for the disk, and the next request repeats what is lost.
         if request
@@ -50,7 +50,7 @@ impl AntiEntropyParts {
         if request.age.is_none() && !failpoints::is_planted(PlantedBug::RebuildWithoutTheQueued) {
             self.write_queued().await?;
         }
-        let (opening, ring) = (self.opening(), self.shards.ring.current());
+        let (opening, ring) = (self.opening(), self.ring());
         let was_new = self.rebuild.is_new();
         let shared = ring.slices_of(self.node, owner);
         let read = self
@@ -73,7 +73,11 @@ impl AntiEntropyParts {
             }
         }
         Ok(TreeRootsRead::new(
-            (as_of, self.state_since(was_new), ring.layout().view()),
+            (
+                as_of,
+                self.rebuild.state().since(was_new),
+                ring.layout().view(),
+            ),
             opening,
             origins,
             slices,
@@ -81,31 +85,23 @@ impl AntiEntropyParts {
         ))
     }
 
-    /// The state of the store after a read of its trees. Sums from before the end of a rebuild may lack its last records.
-    fn state_since(&self, was_new: bool) -> StoreState {
-        match self.rebuild.state() {
-            StoreState::Complete if was_new => StoreState::Partial,
-            state => state,
-        }
-    }
-
     /// Waits until ranges show the queued records, for a peer that rebuilds: its lost store may have acknowledged one of
     /// them, and still counts for that write. The store writes in order, so any write will do.
     async fn write_queued(&self) -> Result<(), RequestError> {
-        let has_queued = self
+        if self
             .shards
-            .figures
+            .replica_states
             .iter()
-            .any(|own| own.lock().unwritten > 0);
-        match has_queued {
-            true => self.save_mark().await,
-            false => Ok(()),
+            .any(|state| state.has_unwritten())
+        {
+            self.save_mark().await?;
         }
+        Ok(())
     }
 
     /// The clocks of the slices that this node owns.
-    async fn slice_clocks(self) -> Result<SliceClocksRead, RequestError> {
-        let owned = self.shards.ring.current().slices_of(self.node, self.node);
+    async fn slice_clocks(self: Arc<Self>) -> Result<SliceClocksRead, RequestError> {
+        let owned = self.ring().slices_of(self.node, self.node);
         let read = self.shards.read_slices(&owned).await?.into_iter();
         let slices = read.flat_map(|read| read.slices);
         Ok(SliceClocksRead::new(
@@ -113,8 +109,8 @@ impl AntiEntropyParts {
         ))
     }
 
-    /// Whether the store has a record of a slice whose sum is unknown.
-    async fn has_records(&self, slice: SliceId) -> Result<bool, RequestError> {
+    /// Asks the store, and not the trees.
+    pub(super) async fn has_records(&self, slice: SliceId) -> Result<bool, RequestError> {
         let (from, until) = StoredKey::range_of(slice);
         let first = Range {
             family: Family::Objects,
@@ -123,26 +119,37 @@ impl AntiEntropyParts {
             entries_max: 1,
             bytes_max: RANGE_BYTES_MAX,
         };
-        Ok(!self.read(first).await?.entries.is_empty())
+        Ok(!self.reader.read(first).await?.entries.is_empty())
     }
 
     /// Changes when a shard draws a new origin, so whenever this node may have lost a record.
     pub(super) fn opening(&self) -> u64 {
-        let figures = self.shards.figures.iter();
-        let origins = figures.filter_map(|own| own.lock().origin);
+        let origins = self
+            .shards
+            .replica_states
+            .iter()
+            .map(|state| state.origin());
         origins.fold(0, |sum, origin| sum.wrapping_add(origin.0))
     }
 
     /// Removes the marks for an owner from before a time. One that is written again at the same moment may go
     /// with them: marks are for people, and the next comparison finds everything anyway.
     async fn remove_marks(&self, owner: NodeId, before: WallTime) -> Result<(), RequestError> {
-        let marks = self.read(marks_for(owner)).await?.entries.into_iter();
+        let marks = self
+            .reader
+            .read(marks_for(owner))
+            .await?
+            .entries
+            .into_iter();
         let marks = marks.filter(|(_, value)| hint_recorded(value) < Some(before));
         post_removals(&self.shards, marks.map(|(key, _)| key));
         Ok(())
     }
 
-    async fn children(self, nodes: Vec<TreeNode>) -> Result<TreeChildrenRead, RequestError> {
+    async fn children(
+        self: Arc<Self>,
+        nodes: Vec<TreeNode>,
+    ) -> Result<TreeChildrenRead, RequestError> {
         let nodes = nodes.into_iter().take(TREE_NODES_MAX);
         let nodes = nodes.filter(|node| node.is_valid());
         let children: Vec<_> = nodes.flat_map(TreeNode::children).collect();

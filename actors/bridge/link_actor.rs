@@ -40,7 +40,7 @@ pub struct LinkParts {
     /// The receivers of events and replies, by shard.
     pub coordinators: Vec<Recipient<PeerEvent>>,
     /// Fetches the buckets of a peer that comes up.
-    pub bucket_sync: Recipient<PeerUp>,
+    pub layout_sync: Recipient<PeerUp>,
     /// Whether the store is new, and those of the peers.
     pub rebuild: Arc<StoreRebuild>,
     /// The connections of peers to this node.
@@ -230,7 +230,7 @@ impl LinkTask {
             .peer_connections
             .end_others(peer, welcome.incarnation);
         self.send_event(PeerEvent::Up(self.link.peer));
-        post_to(&self.parts.bucket_sync, PeerUp(self.link.peer));
+        post_to(&self.parts.layout_sync, PeerUp(self.link.peer));
         let written = async {
             while let Some(bytes) = outbox.take().await {
                 if let Err(error) = write.write_all(&bytes).await {

@@ -28,5 +28,5 @@ pub use links::{Lane, Links};
 pub use peer_connections::PeerConnections;
 pub use peer_event::{PeerEvent, PeerUp};
 pub use peers::Peers;
-pub use router::{MissingHandler, Router};
+pub use router::{Call, MissingHandler, Router};
 pub use seed::Seed;

@@ -5,9 +5,11 @@ use std::collections::BTreeMap;
 use std::future::Future;
 use std::time::Duration;
 
+use actix::{Actor, Addr, Context, Handler};
 use bytes::Bytes;
 use cartwheel::message::client::RequestError;
 use cartwheel::message::{Kind, Message, decode, encode};
+use cartwheel::node::NodeId;
 use futures::future::LocalBoxFuture;
 
 use super::call_error::CallError;
@@ -21,6 +23,13 @@ struct Delivery {
     len: Option<usize>,
     /// The time that the sender waits for the reply.
     wait: Duration,
+}
+
+/// A request as a message to the actor that handles it.
+pub struct Call<M>(pub M);
+
+impl<M: Message<Reply: 'static>> actix::Message for Call<M> {
+    type Result = Result<M::Reply, RequestError>;
 }
 
 /// The handlers of a node, by kind.
@@ -38,6 +47,19 @@ impl Router {
         F: Future<Output = Result<M::Reply, RequestError>> + 'static,
     {
         self.insert(move |message, _| Box::pin(handler(message)));
+    }
+
+    /// The same for a handler that is an actor of `node`.
+    pub fn to_actor<M, A>(&mut self, node: NodeId, actor: &Addr<A>)
+    where
+        M: Message<Reply: Send + 'static> + Send + 'static,
+        A: Actor<Context = Context<A>> + Handler<Call<M>>,
+    {
+        let actor = actor.clone();
+        self.route(move |message: M| {
+            let reply = actor.send(Call(message));
+            async move { reply.await.unwrap_or(Err(RequestError::Restarted { node })) }
+        });
     }
 
     /// The same for a handler that gets the time that the sender waits.

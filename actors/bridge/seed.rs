@@ -86,7 +86,7 @@ impl Seed {
             credentials: Vec::new(),
         };
         let _: Welcome = exchange(&mut write, &mut reader, &hello).await?;
-        exchange(&mut write, &mut reader, &Cluster { change: None }).await
+        exchange(&mut write, &mut reader, &Cluster).await
     }
 }
 

@@ -25,7 +25,7 @@ use futures::future::join_all;
 use tokio::time::timeout;
 
 use super::ring::{RingActor, SaveMembers};
-use crate::bridge::{CallError, LinkKeeper, Peers, Router, Seed};
+use crate::bridge::{Call, CallError, LinkKeeper, Peers, Router, Seed};
 use crate::runtime::{Clock, Snapshot, post};
 
 /// The longest wait for a peer in an exchange with all.
@@ -68,17 +68,8 @@ impl GossipActor {
 
     /// Adds the handlers of exchanges that peers begin.
     pub fn routes(node: NodeId, actor: &Addr<Self>, router: &mut Router) {
-        let restarted = move |_| Err(RequestError::Restarted { node });
-        let own = actor.clone();
-        router.route(move |pull: MembersPull| {
-            let pulled = own.send(Pull(pull));
-            async move { pulled.await.unwrap_or_else(restarted) }
-        });
-        let own = actor.clone();
-        router.route(move |push: MembersPush| {
-            let pushed = own.send(Push(push));
-            async move { pushed.await.map_err(|_| RequestError::Restarted { node }) }
-        });
+        router.to_actor::<MembersPull, _>(node, actor);
+        router.to_actor::<MembersPush, _>(node, actor);
     }
 
     /// Begins a round, and waits for the next. It begins a whole interval later, so that a pause causes no
@@ -206,15 +197,10 @@ impl Supervised for GossipActor {
     }
 }
 
-/// Replies to a peer that compares lists.
-#[derive(Message)]
-#[rtype(result = "Result<MembersPulled, RequestError>")]
-struct Pull(MembersPull);
-
-impl Handler<Pull> for GossipActor {
+impl Handler<Call<MembersPull>> for GossipActor {
     type Result = Result<MembersPulled, RequestError>;
 
-    fn handle(&mut self, Pull(pull): Pull, _: &mut Self::Context) -> Self::Result {
+    fn handle(&mut self, Call(pull): Call<MembersPull>, _: &mut Self::Context) -> Self::Result {
         let newer = self.answer(&pull.digest);
         let digest = self.gossip.digest();
         Ok(MembersPulled { newer, digest })
@@ -222,15 +208,12 @@ impl Handler<Pull> for GossipActor {
 }
 
 /// Merges entries from a peer or an operator.
-#[derive(Message)]
-#[rtype(result = "()")]
-pub struct Push(pub MembersPush);
+impl Handler<Call<MembersPush>> for GossipActor {
+    type Result = Result<(), RequestError>;
 
-impl Handler<Push> for GossipActor {
-    type Result = ();
-
-    fn handle(&mut self, Push(push): Push, _: &mut Self::Context) {
+    fn handle(&mut self, Call(push): Call<MembersPush>, _: &mut Self::Context) -> Self::Result {
         self.merge(push.newer);
+        Ok(())
     }
 }
 

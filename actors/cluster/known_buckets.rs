@@ -6,7 +6,7 @@ use actix::Recipient;
 use cartwheel::message::client::RequestError;
 use cartwheel::ring::Ring;
 
-use super::bucket_sync::AskForBuckets;
+use super::layout_sync::AskForBuckets;
 use crate::runtime::Snapshot;
 
 /// The buckets of the cluster, as requests need them: a node that was away learns of new ones before it says that there are

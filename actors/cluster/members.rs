@@ -7,7 +7,8 @@ use cartwheel::membership::{Gossip, Member, MemberState, UnknownMember};
 use cartwheel::message::membership::MembersPush;
 use cartwheel::node::NodeId;
 
-use super::gossip::{ChangeState, ExchangeAll, GossipActor, Push};
+use super::gossip::{ChangeState, ExchangeAll, GossipActor};
+use crate::bridge::Call;
 use crate::runtime::Snapshot;
 
 /// The members as a node knows them.
@@ -34,7 +35,7 @@ impl Members {
     ///
     /// The error means that the actor has restarted, and the entries may be lost.
     pub async fn add(&self, newer: Vec<Member>) -> Result<(), MailboxError> {
-        self.actor.send(Push(MembersPush { newer })).await
+        self.actor.send(Call(MembersPush { newer })).await.map(drop)
     }
 
     /// Changes the state of a member for an operator. Gossip spreads the command to all nodes.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use actix::fut::{ActorFutureExt, wrap_future};
 use actix::{Actor, AsyncContext, Context, Handler, Message, ResponseActFuture, Supervised};
 use bytes::Bytes;
-use cartwheel::cluster::ChangeVote;
+use cartwheel::cluster::{ChangeVote, EpochVote};
 use cartwheel::layout::{Layout, LayoutState};
 use cartwheel::membership::MemberList;
 use cartwheel::message::client::RequestError;
@@ -20,7 +20,6 @@ use cartwheel::store::{
 use cartwheel::transfer::{Completeness, StoreMark};
 use tokio::sync::oneshot;
 
-use super::votes::EpochVote;
 use crate::runtime::{Board, Completions, Sink, Snapshot, read_metadata};
 
 /// The ring's id in the committer; no shard has this number.
@@ -183,7 +182,7 @@ impl Handler<Follow> for RingActor {
                 Err(RequestError::LayoutRefused { cause })
             }));
         }
-        if self.change_vote.refuses_buckets_of(&state, &known) {
+        if self.change_vote.refuses_metadata_of(&state, &known) {
             let cause = format!(
                 "the change to epoch {} is being cancelled: try again",
                 state.epoch.number

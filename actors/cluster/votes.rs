@@ -1,13 +1,12 @@
-//! The votes of a node on the next epoch of the layout (REPLICATION.md, section 9).
-//!
-//! Each is saved before its reply is sent. `src/layout/paxos/` decides.
+//! The votes of a node on the next layout. Each is saved before its reply is sent. `src/cluster/voter.rs` decides.
 
 use actix::fut::wrap_future;
 use actix::{Context, Handler, Message, ResponseActFuture};
 use bytes::Bytes;
+use cartwheel::cluster::{EpochVote, Voter};
 use cartwheel::failpoints::{self, PlantedBug};
-use cartwheel::layout::paxos::{Ballot, Promise, Refused, Unsaved, Vote};
-use cartwheel::layout::{Epoch, LayoutState, Phase, Turn, View};
+use cartwheel::layout::paxos::{Ballot, Promise, Refused, Unsaved};
+use cartwheel::layout::{Epoch, LayoutState, Turn};
 use cartwheel::message::client::RequestError;
 use cartwheel::message::layout::{LayoutAccept, LayoutPrepare};
 use cartwheel::message::{Kind, decode, encode};
@@ -15,81 +14,41 @@ use cartwheel::node::NodeId;
 use cartwheel::store::StoreError;
 
 use super::ring::{Follow, RingActor, Saved};
-use crate::bridge::Router;
+use crate::bridge::{Call, Router};
 use crate::runtime::read_metadata;
 
 /// Its key in the family of node metadata.
 const KEY: &[u8] = b"vote";
 
-/// The newest vote of a node, with the turn of the layout before the one that it is for.
-pub type EpochVote = (Turn, Vote<Epoch>);
-
 type Voted<T> = Result<T, Refused>;
 
 impl RingActor {
-    /// Adds the handlers of requests for votes.
     pub fn routes(node: NodeId, actor: &actix::Addr<Self>, router: &mut Router) {
         super::change_votes::routes(node, actor, router);
-        let own = actor.clone();
-        router.route(move |prepare: LayoutPrepare| {
-            let voted = own.send(Prepare(prepare));
-            async move { voted.await.unwrap_or(Err(RequestError::Restarted { node })) }
-        });
-        let own = actor.clone();
-        router.route(move |accept: LayoutAccept| {
-            let voted = own.send(Accept(accept));
-            async move { voted.await.unwrap_or(Err(RequestError::Restarted { node })) }
-        });
+        router.to_actor::<LayoutPrepare, _>(node, actor);
+        router.to_actor::<LayoutAccept, _>(node, actor);
     }
 
-    /// Reads the newest vote.
     pub(super) fn stored_vote(&self) -> Result<EpochVote, StoreError> {
         let vote = read_metadata(&*self.store, KEY, "vote", |vote| decode(Kind(0), vote))?;
         Ok(vote.unwrap_or_default())
     }
 
-    /// The vote on the layout after another one, if this node may vote on it in this round.
-    fn vote_after(&self, turn: Turn, ballot: Ballot) -> Voted<Vote<Epoch>> {
-        let own = self.newest().epoch.turn();
-        if own != turn {
-            return unfit(format!("it follows {own}"));
-        }
-        if self
-            .completeness
-            .lock()
-            .mark
-            .is_behind(self.ring.read().layout())
-        {
-            return unfit("its store is new, and has not heard of the newest epoch".to_owned());
-        }
-        if !ballot.is_of_all() && self.may_have_lost_vote(turn) {
-            return Err(Refused::Forgetful);
-        }
-        match &self.vote {
-            (voted, vote) if *voted == turn => Ok(vote.clone()),
-            _ => Ok(Vote::default()),
-        }
-    }
-
-    /// One change is open at a time. Buckets may be created meanwhile.
-    fn check_open(&self, next: &Epoch) -> Voted<()> {
-        let View { epoch, phase } = self.ring.read().layout().view();
-        match next.number == epoch || phase == Phase::Settled {
-            true => Ok(()),
-            false => unfit(format!(
-                "the change to epoch {epoch} is still under way ({phase})"
-            )),
-        }
-    }
-
-    /// A new store does not know on which buckets of an epoch it has voted.
-    fn may_have_lost_vote(&self, after: Turn) -> bool {
-        let mark = &self.completeness.lock().mark;
-        mark.lost_vote_after == after.epoch || !mark.is_complete
+    fn as_voter<T>(&self, decide: impl FnOnce(Voter<'_>) -> T) -> T {
+        decide(Voter {
+            newest: &self.newest().epoch,
+            layout: self.ring.read().layout(),
+            store: &self.completeness.lock().mark,
+            vote: &self.vote,
+        })
     }
 
     /// Replies once the vote is saved. Later requests see it at once.
-    fn cast<T: 'static>(&mut self, after: Turn, unsaved: Unsaved<Epoch, T>) -> Saved<Voted<T>> {
+    fn cast<T: 'static>(&mut self, after: Turn, vote: Voted<Unsaved<Epoch, T>>) -> Saved<Voted<T>> {
+        let unsaved = match vote {
+            Ok(unsaved) => unsaved,
+            Err(refused) => return Box::pin(async { Ok(Err(refused)) }),
+        };
         if !failpoints::is_planted(PlantedBug::CommitTwice) {
             self.vote = (after, unsaved.vote().clone());
         }
@@ -98,45 +57,28 @@ impl RingActor {
     }
 }
 
-fn unfit<T>(cause: String) -> Voted<T> {
-    Err(Refused::Unfit { cause })
-}
-
-#[derive(Message)]
-#[rtype(result = "Result<Voted<Promise<Epoch>>, RequestError>")]
-struct Prepare(LayoutPrepare);
-
-impl Handler<Prepare> for RingActor {
+impl Handler<Call<LayoutPrepare>> for RingActor {
     type Result = Saved<Voted<Promise<Epoch>>>;
 
-    fn handle(&mut self, Prepare(prepare): Prepare, _: &mut Context<Self>) -> Self::Result {
+    fn handle(
+        &mut self,
+        Call(prepare): Call<LayoutPrepare>,
+        _: &mut Context<Self>,
+    ) -> Self::Result {
         let LayoutPrepare { after, ballot } = prepare;
-        match self
-            .vote_after(after, ballot)
-            .and_then(|vote| vote.promise(ballot))
-        {
-            Ok(unsaved) => self.cast(after, unsaved),
-            Err(refused) => Box::pin(async { Ok(Err(refused)) }),
-        }
+        self.cast(after, self.as_voter(|voter| voter.prepare(after, ballot)))
     }
 }
 
-#[derive(Message)]
-#[rtype(result = "Result<Voted<Ballot>, RequestError>")]
-struct Accept(LayoutAccept);
-
-impl Handler<Accept> for RingActor {
+impl Handler<Call<LayoutAccept>> for RingActor {
     type Result = Saved<Voted<Ballot>>;
 
-    fn handle(&mut self, Accept(accept): Accept, _: &mut Context<Self>) -> Self::Result {
+    fn handle(&mut self, Call(accept): Call<LayoutAccept>, _: &mut Context<Self>) -> Self::Result {
         let LayoutAccept { epoch, ballot } = accept;
-        let after = epoch.after;
-        let vote = self.check_open(&epoch);
-        let vote = vote.and_then(|()| self.vote_after(after, ballot));
-        match vote.and_then(|vote| vote.accept(ballot, epoch)) {
-            Ok(unsaved) => self.cast(after, unsaved),
-            Err(refused) => Box::pin(async { Ok(Err(refused)) }),
-        }
+        self.cast(
+            epoch.after,
+            self.as_voter(|voter| voter.accept(epoch, ballot)),
+        )
     }
 }
 
@@ -150,34 +92,14 @@ impl Handler<FollowChosen> for RingActor {
 
     fn handle(&mut self, chosen: FollowChosen, context: &mut Context<Self>) -> Self::Result {
         let FollowChosen(state, ballot) = chosen;
-        match self.check_chosen(&state.epoch, ballot) {
+        match self.as_voter(|voter| voter.check_chosen(&state.epoch, ballot)) {
             Ok(()) => self.handle(Follow(state), context),
             Err(cause) => {
                 let cause = cause.to_owned();
-                let refused = Err(RequestError::LayoutRefused { cause });
-                Box::pin(wrap_future(async { refused }))
+                Box::pin(wrap_future(async {
+                    Err(RequestError::LayoutRefused { cause })
+                }))
             }
-        }
-    }
-}
-
-impl RingActor {
-    /// A layout that begins a lineage is in force once its proposer follows it, and not before (decision 52). So it must
-    /// not have voted on anything else since.
-    fn check_chosen(&self, epoch: &Epoch, ballot: Ballot) -> Result<(), &'static str> {
-        let (voted, vote) = &self.vote;
-        let (own, is_voter) = (self.newest().epoch, *voted == epoch.after);
-        let is_last_vote = own.turn() == epoch.after && is_voter && !vote.is_outpaced(ballot);
-        if own.lineage != epoch.lineage && !is_last_vote {
-            return Err(
-                "the members have voted on another layout since, and this one has no effect: look at the layout, and commit again if it is still needed",
-            );
-        }
-        match is_voter && vote.is_past(ballot) {
-            true => {
-                Err("all members vote again, since too many have lost their votes: commit again")
-            }
-            false => Ok(()),
         }
     }
 }

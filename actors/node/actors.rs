@@ -8,13 +8,14 @@ use cartwheel::coordination::CoordinatorOptions;
 use cartwheel::node::ShardId;
 use tokio::sync::oneshot;
 
-use super::parts::{Mailboxes, NodeParts, ShardMailboxes, hint_bounds};
+use super::parts::{Mailboxes, NodeParts, ShardMailboxes};
 use super::{StartError, millis};
-use crate::background::{AntiEntropyActor, HintStoreActor, HintStoreParts, ScrubActor};
-use crate::bridge::LinkKeeper;
-use crate::cluster::{
-    BucketSync, ChangeWatch, ChangeWatchParts, ClockWatch, GossipActor, GossipParts, RingActor,
+use crate::background::{
+    AntiEntropyActor, GcActor, HintStoreActor, JobActor, NodeContext, SchedulerActor,
+    TransferActor, cleanup, scrub,
 };
+use crate::bridge::LinkKeeper;
+use crate::cluster::{ClockWatch, GossipActor, GossipParts, LayoutSyncActor, Phases, RingActor};
 use crate::runtime::{Board, Mailbox, RangeReader};
 use crate::shard::{
     CoordinatorActor, CoordinatorParts, ReplicaActor, ReplicaParts, ShardFigures, StartNumbers,
@@ -23,15 +24,6 @@ use crate::shard::{
 impl NodeParts {
     /// Starts all actors but the clock watch.
     pub async fn start_actors(&self, mailboxes: Mailboxes) -> Result<(), StartError> {
-        let Mailboxes {
-            ring,
-            ranges,
-            hints,
-            anti_entropy,
-            bucket_sync,
-            gossip,
-            shards,
-        } = mailboxes;
         let (node, store) = (self.options.config.node.id, &self.options.runtime.store);
         let ring_actor = RingActor::new(
             node,
@@ -40,64 +32,61 @@ impl NodeParts {
             self.services.rebuild.completeness(),
             Arc::clone(&self.options.fatal),
         )?;
-        let ring_address = ring.address();
-        self.supervision.start("ring", ring, ring_actor);
-        let handed_on = Arc::default();
-        let hint_store = HintStoreActor::new(HintStoreParts {
-            node,
-            round: millis(self.options.config.repair.hint_round_ms),
-            bounds: hint_bounds(&self.options.config),
-            move_rest_factor: self.options.config.repair.move_rest_factor,
-            room: self.hint_room.clone(),
-            ledger: Arc::clone(&self.hint_ledger),
-            handed_on: Arc::clone(&handed_on),
-            peers: self.peers.clone(),
-            delivering: Arc::clone(&self.anti_entropy.delivering),
-            shards: Arc::clone(&self.services.shards),
-            ranges: ranges.address(),
-        });
+        let supervision = &self.supervision;
+        supervision.start("ring", mailboxes.ring, ring_actor);
         let range_reader = RangeReader::new(node, Arc::clone(store));
-        self.supervision.start("range reader", ranges, range_reader);
-        self.supervision.start("hint store", hints, hint_store);
-        let sync = BucketSync::new(self.buckets.clone());
-        self.supervision.start("bucket sync", bucket_sync, sync);
+        supervision.start("range reader", mailboxes.ranges, range_reader);
         let starts = Arc::new(StartNumbers::default());
-        for (shard, mailboxes) in (0..).zip(shards) {
+        for (shard, mailboxes) in (0..).zip(mailboxes.shards) {
             let started = self.start_shard(ShardId(shard), mailboxes, &starts);
             started.await.map_err(|_| StartError::Shard { shard })?;
         }
         let links = self.link_keeper();
         links.follow(self.members.current().list());
-        self.supervision.start("gossip", gossip, self.gossip(links));
-        let comparisons = AntiEntropyActor::new(self.anti_entropy.clone());
-        self.supervision
-            .start("anti-entropy", anti_entropy, comparisons);
-        let changes = ChangeWatch(self.change_watch(ring_address, handed_on));
-        self.supervision
-            .start("change watch", Mailbox::new(), changes);
-        let scrub = ScrubActor::new(
-            self.anti_entropy.clone(),
-            self.options.runtime.entropy.fork(),
+        supervision.start("gossip", mailboxes.gossip, self.gossip(links));
+        let sync = LayoutSyncActor::new(self.buckets.clone(), self.phases());
+        supervision.start("layout sync", mailboxes.layout_sync, sync);
+
+        let (node, gc) = (|| Arc::clone(&self.background), mailboxes.gc.address());
+        let scrub_rate = self.background.config.scrub_bytes_per_second;
+        let scheduler = SchedulerActor::new(Arc::clone(&self.services.shards), scrub_rate);
+        supervision.start("scheduler", mailboxes.scheduler, scheduler);
+        supervision.start("transfer", Mailbox::new(), TransferActor::new(node()));
+        supervision.start("hint store", mailboxes.hints, HintStoreActor::new(node()));
+        supervision.start(
+            "anti-entropy",
+            mailboxes.anti_entropy,
+            AntiEntropyActor::new(node(), gc.clone()),
         );
-        self.supervision.start("scrub", Mailbox::new(), scrub);
+        supervision.start("gc", mailboxes.gc, GcActor::new(node()));
+        self.start_job("cleanup", cleanup);
+        self.start_job("scrub", move |node| scrub(node, gc.clone()));
         Ok(())
     }
 
-    fn change_watch(
+    fn start_job<Run>(
         &self,
-        ring_actor: Addr<RingActor>,
-        handed_on: Arc<Board<u64>>,
-    ) -> ChangeWatchParts {
-        ChangeWatchParts {
+        name: &'static str,
+        run: impl Fn(Arc<NodeContext>) -> Run + Unpin + 'static,
+    ) where
+        Run: Future<Output = ()> + 'static,
+    {
+        let node = Arc::clone(&self.background);
+        let job = JobActor(move || run(Arc::clone(&node)));
+        self.supervision.start(name, Mailbox::new(), job);
+    }
+
+    fn phases(&self) -> Phases {
+        Phases {
             node: self.options.config.node.id,
             round: millis(self.options.config.gossip.round_ms),
             ring: self.ring.clone(),
-            ring_actor,
+            ring_actor: self.buckets.ring_actor.clone(),
             members: self.members.clone(),
             peers: self.peers.clone(),
             clock: Arc::clone(&self.options.runtime.clock),
-            takeover: Arc::clone(&self.anti_entropy.takeover),
-            handed_on,
+            takeover: self.background.published.rebalance.clone(),
+            handed_on: self.background.published.drained_epoch.clone(),
         }
     }
 
@@ -152,8 +141,9 @@ impl NodeParts {
             secret: config.cluster.secret.clone(),
             cache_bytes: usize::try_from(cache_bytes).unwrap_or(usize::MAX),
             ring: self.ring.clone(),
-            hint_room: self.hint_room.clone(),
-            forgettable: self.anti_entropy.forgettable.clone(),
+            hint_room: self.background.published.hint_quota.clone(),
+            forgettable: self.background.published.gc_watermark.clone(),
+            state: Arc::clone(&self.services.shards.replica_states[shard.index()]),
             rebuild: Arc::clone(&self.services.rebuild),
             figures: self.figures(shard),
             runtime: self.options.runtime.clone(),

@@ -78,7 +78,7 @@ impl NodeParts {
             rebuild: Arc::clone(&self.services.rebuild),
             runtime: self.options.runtime.clone(),
             coordinators: coordinators.map(|actor| actor.recipient()).collect(),
-            bucket_sync: self.services.bucket_sync.clone().recipient(),
+            layout_sync: self.services.layout_sync.clone().recipient(),
             peer_connections: Arc::clone(&self.services.peer_connections),
             declared_lost: self.declared_lost().on_refusal(),
             fatal: Arc::clone(&self.options.fatal),

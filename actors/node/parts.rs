@@ -18,14 +18,19 @@ use cartwheel::util::RestartRule;
 
 use super::routes::Routes;
 use super::{NodeOptions, StartError, millis};
-use crate::background::{AntiEntropyActor, AntiEntropyParts, HintStoreActor};
+use crate::background::{
+    AntiEntropyActor, GcActor, HintStoreActor, NodeContext, Published, SchedulerActor,
+    SchedulerHandle,
+};
 use crate::bridge::{Links, PeerConnections, PeerIdentity, Peers};
 use crate::cluster::{
-    BucketSource, BucketSync, ClusterClock, GossipActor, KnownBuckets, Members, RingActor,
+    ClusterClock, GossipActor, KnownBuckets, LayoutSource, LayoutSyncActor, Members, RingActor,
     first_gossip, first_ring,
 };
 use crate::extension::{Data, Environment, ExtensionStore, NodeHandle, Observers, Registered};
-use crate::runtime::{Board, Mailbox, RangeReader, Snapshot, StoreRebuild, read_metadata};
+use crate::runtime::{
+    Board, Mailbox, RangeReader, Snapshot, StoreReader, StoreRebuild, read_metadata,
+};
 use crate::server::Services;
 use crate::shard::{CoordinatorActor, PeerStates, ReplicaActor, ShardDispatcher, UnknownBuckets};
 use crate::supervision::Supervision;
@@ -36,8 +41,10 @@ pub struct Mailboxes {
     pub ring: Mailbox<RingActor>,
     pub ranges: Mailbox<RangeReader>,
     pub hints: Mailbox<HintStoreActor>,
+    pub scheduler: Mailbox<SchedulerActor>,
+    pub gc: Mailbox<GcActor>,
     pub anti_entropy: Mailbox<AntiEntropyActor>,
-    pub bucket_sync: Mailbox<BucketSync>,
+    pub layout_sync: Mailbox<LayoutSyncActor>,
     pub gossip: Mailbox<GossipActor>,
     pub shards: Vec<ShardMailboxes>,
 }
@@ -59,8 +66,10 @@ impl Mailboxes {
             ring: Mailbox::new(),
             ranges: Mailbox::new(),
             hints: Mailbox::new(),
+            scheduler: Mailbox::new(),
+            gc: Mailbox::new(),
             anti_entropy: Mailbox::new(),
-            bucket_sync: Mailbox::new(),
+            layout_sync: Mailbox::new(),
             gossip: Mailbox::new(),
             shards: (0..shards).map(shard).collect(),
         }
@@ -72,17 +81,14 @@ pub struct NodeParts {
     pub options: NodeOptions,
     pub supervision: Arc<Supervision>,
     pub ring: Snapshot<Ring>,
-    /// The room for more hints.
-    pub hint_room: Snapshot<HintRoom>,
-    pub hint_ledger: Arc<Board<HintLedger>>,
     /// `None` until the first measurement.
     pub clocks: Snapshot<Option<ClockOffsets>>,
     pub members: Members,
     pub links: Links,
     pub peer_states: Arc<PeerStates>,
     pub peers: Peers,
-    pub anti_entropy: AntiEntropyParts,
-    pub buckets: BucketSource,
+    pub background: Arc<NodeContext>,
+    pub buckets: LayoutSource,
     pub observers: Observers,
     pub services: Arc<Services>,
 }
@@ -102,9 +108,10 @@ impl NodeParts {
         let peers = Peers::new(identity.node, links.lane(ShardId(0)).clone());
         let peer_states = Arc::default();
         let members = members(&options, incarnation, mailboxes)?;
-        let hint_ledger = Arc::default();
+        let shards = Arc::new(dispatcher(&options, mailboxes, &ring));
         let rebuild = rebuild(&options, &identity, &ring)?;
         let clocks = Snapshot::new(None);
+        let background = background(&options, mailboxes, &shards, &peers, &members, &rebuild);
         let routes = Routes {
             cluster_clock: cluster_clock(&options, &clocks),
             options: &options,
@@ -112,19 +119,15 @@ impl NodeParts {
             extensions,
             identity: identity.clone(),
             supervision: supervision(&options),
-            shards: Arc::new(dispatcher(&options, mailboxes, &ring)),
+            shards,
             links: links.clone(),
             peer_states: Arc::clone(&peer_states),
             peers: peers.clone(),
             members: members.clone(),
-            hints: Arc::clone(&hint_ledger),
-            forgettable: Snapshot::new(SliceClocks::new()),
-            rebuild: Arc::clone(&rebuild),
-            takeover: Arc::default(),
-            scrubbed: Arc::default(),
+            background: Arc::clone(&background),
         };
         let router = routes.router()?;
-        let anti_entropy = routes.anti_entropy();
+
         let (supervision, shards) = (routes.supervision, routes.shards);
         let services = Services {
             identity,
@@ -134,7 +137,7 @@ impl NodeParts {
             shards,
             router: peers.handle_locally(router),
             extensions: extensions.kinds(),
-            bucket_sync: mailboxes.bucket_sync.address(),
+            layout_sync: mailboxes.layout_sync.address(),
             members: members.clone(),
             peers: peers.clone(),
             peer_connections: Arc::new(PeerConnections::default()),
@@ -142,23 +145,22 @@ impl NodeParts {
             unread: Arc::default(),
             unfinished: Arc::new(unfinished(config)),
         };
-        let buckets = BucketSource {
+        let buckets = LayoutSource {
             peers: peers.clone(),
             ring: ring.clone(),
             ring_actor: mailboxes.ring.address(),
         };
-        let room = HintRoom::new(hint_bounds(config), &HintCounts::default(), options.shards);
+
         Ok(Self {
             supervision,
             ring,
-            hint_room: Snapshot::new(room),
-            hint_ledger,
+
             clocks,
             members,
             links,
             peer_states,
             peers,
-            anti_entropy,
+            background,
             buckets,
             observers: extensions.observers(),
             services: Arc::new(services),
@@ -257,7 +259,7 @@ fn dispatcher(
     let shards = mailboxes.shards.iter();
     let buckets = KnownBuckets {
         ring: ring.clone(),
-        ask: mailboxes.bucket_sync.address().recipient(),
+        ask: mailboxes.layout_sync.address().recipient(),
     };
     ShardDispatcher {
         node: options.config.node.id,
@@ -273,16 +275,42 @@ fn dispatcher(
             .clone()
             .map(|shard| shard.replica.address())
             .collect(),
+        replica_states: shards.clone().map(|_| Arc::default()).collect(),
         figures: shards.map(|_| Arc::default()).collect(),
     }
 }
 
-/// The most bytes of hints on a node.
-pub fn hint_bounds(config: &Config) -> HintBounds {
-    HintBounds {
-        of_owner: config.repair.hint_owner_bytes_max,
-        in_all: config.repair.hint_bytes_max,
-    }
+fn background(
+    options: &NodeOptions,
+    mailboxes: &Mailboxes,
+    shards: &Arc<ShardDispatcher>,
+    peers: &Peers,
+    members: &Members,
+    rebuild: &Arc<StoreRebuild>,
+) -> Arc<NodeContext> {
+    let (node, config) = (options.config.node.id, options.config.repair.clone());
+    let quota = HintRoom::new(config.hint_bounds(), &HintCounts::default(), options.shards);
+    Arc::new(NodeContext {
+        node,
+        config,
+        shards: Arc::clone(shards),
+        peers: peers.clone(),
+        members: members.clone(),
+        scheduler: SchedulerHandle(mailboxes.scheduler.address()),
+        reader: StoreReader {
+            node,
+            actor: mailboxes.ranges.address(),
+            is_for_clients: false,
+        },
+        store: Arc::downgrade(&options.runtime.store),
+        rebuild: Arc::clone(rebuild),
+        ring_actor: mailboxes.ring.address(),
+        entropy: Arc::clone(&options.runtime.entropy),
+        published: Published {
+            hint_quota: Snapshot::new(quota),
+            ..Published::default()
+        },
+    })
 }
 
 fn unfinished(config: &Config) -> ByteBudget {

@@ -5,19 +5,21 @@ use std::sync::Arc;
 use cartwheel::counters::{OutcomeCounters, ScrubCounters};
 use cartwheel::gc::SliceClocks;
 use cartwheel::hints::HintLedger;
+use cartwheel::message::client::{Jobs, Repair, RepairNow, Tombstone};
+use cartwheel::message::replica::HintPull;
 use cartwheel::message::{Path, TABLE};
 use cartwheel::transfer::Takeover;
 
 use super::parts::Mailboxes;
 use super::{NodeOptions, millis};
 use crate::admin::{
-    BucketAdmin, LayoutAdmin, ListAdmin, StatusAdmin, TransferAdmin, founding_routes, ring_routes,
+    LayoutAdmin, ListAdmin, MetadataAdmin, StatusAdmin, founding_routes, ring_routes,
 };
-use crate::background::{AntiEntropyActor, AntiEntropyParts, HintStoreActor};
+use crate::background::NodeContext;
 use crate::bridge::{Links, MissingHandler, PeerIdentity, Peers, Router};
-use crate::cluster::{BucketSource, ClockWatch, ClusterClock, GossipActor, Members, RingActor};
+use crate::cluster::{ClockWatch, ClusterClock, GossipActor, LayoutSource, Members, RingActor};
 use crate::extension::Registered;
-use crate::runtime::{Board, Snapshot, StoreRebuild};
+use crate::runtime::{Board, Snapshot, StoreReader, StoreRebuild};
 use crate::shard::{PeerStates, ShardDispatcher};
 use crate::supervision::Supervision;
 
@@ -34,11 +36,7 @@ pub struct Routes<'a> {
     pub peers: Peers,
     pub members: Members,
     pub cluster_clock: ClusterClock,
-    pub hints: Arc<Board<HintLedger>>,
-    pub forgettable: Snapshot<SliceClocks>,
-    pub scrubbed: Arc<Board<Option<ScrubCounters>>>,
-    pub rebuild: Arc<StoreRebuild>,
-    pub takeover: Arc<Board<Takeover>>,
+    pub background: Arc<NodeContext>,
 }
 
 impl Routes<'_> {
@@ -56,12 +54,7 @@ impl Routes<'_> {
         layouts.routes(&mut router);
         let node = self.identity.node;
         RingActor::routes(node, &self.mailboxes.ring.address(), &mut router);
-        HintStoreActor::routes(node, &self.mailboxes.hints.address(), &mut router);
-        self.anti_entropy().routes(&mut router);
-        self.transfers().routes(&mut router);
-        let comparing = self.mailboxes.anti_entropy.address();
-        AntiEntropyActor::routes(node, &comparing, &mut router);
-        self.anti_entropy().tombstone_routes(comparing, &mut router);
+        self.background_routes(&mut router);
         GossipActor::routes(node, &self.mailboxes.gossip.address(), &mut router);
         ClockWatch::routes(&mut router, Arc::clone(&self.shards.clock));
         let cold = TABLE.iter().filter(|entry| entry.path == Path::Cold);
@@ -71,34 +64,27 @@ impl Routes<'_> {
         Ok(router)
     }
 
-    /// The dependencies of anti-entropy.
-    pub fn anti_entropy(&self) -> AntiEntropyParts {
-        AntiEntropyParts {
-            node: self.identity.node,
-            round: millis(self.options.config.repair.compare_round_ms),
-            write_life: millis(self.options.config.repair.write_life_ms),
-            scrub_bytes_per_second: self.options.config.repair.scrub_bytes_per_second,
-            move_rest_factor: self.options.config.repair.move_rest_factor,
-            forgettable: self.forgettable.clone(),
-            scrubbed: Arc::clone(&self.scrubbed),
-            unreadable: Arc::default(),
-            store: Arc::downgrade(&self.options.runtime.store),
-            awaited: Arc::default(),
-            rebuild: Arc::clone(&self.rebuild),
-            takeover: Arc::clone(&self.takeover),
-            ring_actor: self.mailboxes.ring.address(),
-            peers: self.peers.clone(),
-            members: self.members.clone(),
-            delivering: Arc::default(),
-            shards: Arc::clone(&self.shards),
-            ranges: self.mailboxes.ranges.address(),
+    fn background_routes(&self, router: &mut Router) {
+        let (node, mailboxes) = (self.identity.node, self.mailboxes);
+        Arc::clone(&self.background).routes(router);
+        router.to_actor::<Jobs, _>(node, &mailboxes.scheduler.address());
+        router.to_actor::<HintPull, _>(node, &mailboxes.hints.address());
+        router.to_actor::<Repair, _>(node, &mailboxes.anti_entropy.address());
+        router.to_actor::<RepairNow, _>(node, &mailboxes.anti_entropy.address());
+        router.to_actor::<Tombstone, _>(node, &mailboxes.gc.address());
+    }
+
+    fn reader_for_clients(&self) -> StoreReader {
+        StoreReader {
+            is_for_clients: true,
+            ..self.background.reader.clone()
         }
     }
 
-    fn buckets(&self, layouts: LayoutAdmin) -> BucketAdmin {
-        BucketAdmin {
+    fn buckets(&self, layouts: LayoutAdmin) -> MetadataAdmin {
+        MetadataAdmin {
             layouts,
-            source: BucketSource {
+            source: LayoutSource {
                 peers: self.peers.clone(),
                 ring: self.shards.ring.clone(),
                 ring_actor: self.mailboxes.ring.address(),
@@ -117,18 +103,8 @@ impl Routes<'_> {
             members: self.members.clone(),
             peers: self.peers.clone(),
             shards: Arc::clone(&self.shards),
-            ranges: self.mailboxes.ranges.address(),
+            reader: self.reader_for_clients(),
             entropy: Arc::clone(&self.options.runtime.entropy),
-            clock: Arc::clone(&self.shards.clock),
-        }
-    }
-
-    fn transfers(&self) -> TransferAdmin {
-        TransferAdmin {
-            node: self.identity.node,
-            ring: self.shards.ring.clone(),
-            members: self.members.clone(),
-            takeover: Arc::clone(&self.takeover),
             clock: Arc::clone(&self.shards.clock),
         }
     }
@@ -140,9 +116,9 @@ impl Routes<'_> {
             buckets: self.shards.unknown.buckets.clone(),
             clock: Arc::clone(&self.shards.clock),
             peers: self.peers.clone(),
-            rebuild: Arc::clone(&self.rebuild),
-            ranges: self.mailboxes.ranges.address(),
-            bucket_sync: self.mailboxes.bucket_sync.address().recipient(),
+            rebuild: Arc::clone(&self.background.rebuild),
+            reader: self.reader_for_clients(),
+            layout_sync: self.mailboxes.layout_sync.address().recipient(),
             outcomes: Arc::clone(outcomes),
         }
     }
@@ -160,10 +136,10 @@ impl Routes<'_> {
             links: self.links.clone(),
             peer_states: Arc::clone(&self.peer_states),
             members: self.members.clone(),
-            hints: Arc::clone(&self.hints),
+            hints: self.background.published.hint_stats.clone(),
             lists,
-            rebuild: Arc::clone(&self.rebuild),
-            scrubbed: Arc::clone(&self.scrubbed),
+            rebuild: Arc::clone(&self.background.rebuild),
+            scrubbed: self.background.published.scrubbed.clone(),
             extensions: self.extensions.inspections(&self.options.runtime.shards),
         }
     }

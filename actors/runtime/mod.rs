@@ -25,7 +25,7 @@ pub use entropy::{EntropySource, OsEntropy, SeededEntropy};
 pub(crate) use mailbox::{Mailbox, post, post_to};
 pub(crate) use metadata::read_metadata;
 pub use network::{Arriving, Listener, Network, Stream, TcpNetwork};
-pub(crate) use range_reader::{RangeReader, ReadRange};
+pub(crate) use range_reader::{RangeReader, StoreReader};
 pub use shards::{ArbiterShards, LocalShards, Shards};
 pub(crate) use snapshot::Snapshot;
 pub(crate) use store_rebuild::StoreRebuild;

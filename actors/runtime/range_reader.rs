@@ -1,12 +1,12 @@
 //! The actor that reads ranges of this node's store.
 //!
 //! It reads one range at a time, so that one reader is free for the shards, unless they load their trees.
-//! Its restart fails queued requests.
+//! Client requests go before background jobs. Its restart fails queued requests.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use actix::{Actor, AsyncContext, Context, Handler, Message, ResponseFuture, Supervised};
+use actix::{Actor, Addr, AsyncContext, Context, Handler, Message, ResponseFuture, Supervised};
 use cartwheel::message::client::RequestError;
 use cartwheel::node::{NodeId, ShardId};
 use cartwheel::store::{Completion, Range, RangeRead, ReplicaStore, StoreError, Ticket};
@@ -22,7 +22,8 @@ pub struct RangeReader {
     node: NodeId,
     store: Arc<dyn ReplicaStore>,
     in_flight: Option<(Ticket, Waiting)>,
-    waiting: VecDeque<Waiting>,
+    for_clients: VecDeque<Waiting>,
+    for_jobs: VecDeque<Waiting>,
     next_ticket: u64,
 }
 
@@ -38,14 +39,16 @@ impl RangeReader {
             node,
             store,
             in_flight: None,
-            waiting: VecDeque::new(),
+            for_clients: VecDeque::new(),
+            for_jobs: VecDeque::new(),
             next_ticket: 1,
         }
     }
 
     fn read_next(&mut self) {
         while self.in_flight.is_none() {
-            let Some(next) = self.waiting.pop_front() else {
+            let next = self.for_clients.pop_front();
+            let Some(next) = next.or_else(|| self.for_jobs.pop_front()) else {
                 return;
             };
             // The sender has stopped waiting.
@@ -82,7 +85,8 @@ impl Actor for RangeReader {
 impl Supervised for RangeReader {
     fn restarting(&mut self, _: &mut Self::Context) {
         self.in_flight = None;
-        self.waiting.clear();
+        self.for_clients.clear();
+        self.for_jobs.clear();
     }
 }
 
@@ -99,17 +103,54 @@ impl Handler<Completions> for RangeReader {
     }
 }
 
-/// Reads a range of this node's store.
+/// Reads ranges of this node's store.
+#[derive(Clone)]
+pub struct StoreReader {
+    pub node: NodeId,
+    pub actor: Addr<RangeReader>,
+    /// Whether a client waits for these reads.
+    pub is_for_clients: bool,
+}
+
+impl StoreReader {
+    pub async fn read(&self, range: Range) -> Result<RangeRead, RequestError> {
+        let (node, is_for_clients) = (self.node, self.is_for_clients);
+        let read = self
+            .actor
+            .send(ReadRange {
+                range,
+                is_for_clients,
+            })
+            .await;
+        read.unwrap_or(Err(RequestError::Restarted { node }))
+    }
+}
+
 #[derive(Message)]
 #[rtype(result = "Result<RangeRead, RequestError>")]
-pub struct ReadRange(pub Range);
+struct ReadRange {
+    range: Range,
+    is_for_clients: bool,
+}
 
 impl Handler<ReadRange> for RangeReader {
     type Result = ResponseFuture<Result<RangeRead, RequestError>>;
 
-    fn handle(&mut self, ReadRange(range): ReadRange, _: &mut Self::Context) -> Self::Result {
+    fn handle(
+        &mut self,
+        ReadRange {
+            range,
+            is_for_clients,
+        }: ReadRange,
+        _: &mut Self::Context,
+    ) -> Self::Result {
         let (reply, read) = oneshot::channel();
-        self.waiting.push_back(Waiting { range, reply });
+        let queue = if is_for_clients {
+            &mut self.for_clients
+        } else {
+            &mut self.for_jobs
+        };
+        queue.push_back(Waiting { range, reply });
         self.read_next();
         let node = self.node;
         Box::pin(async move {

@@ -43,3 +43,9 @@ impl<T> Clone for Snapshot<T> {
         Self(Arc::clone(&self.0))
     }
 }
+
+impl<T: Default> Default for Snapshot<T> {
+    fn default() -> Self {
+        Self::new(T::default())
+    }
+}

@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::membership::MemberList;
-use cartwheel::message::client::TransferDescription;
+use cartwheel::message::client::RebuildStatus;
 use cartwheel::message::hello::StoreState;
 use cartwheel::node::{IncarnationId, NodeId, StoreId};
 use cartwheel::repair::Exchanged;
 use cartwheel::ring::Ring;
 use cartwheel::store::{Family, ReplicaStore, SliceId, StoreError};
 use cartwheel::time::Moment;
-use cartwheel::transfer::{Completeness, SliceState, StoreAge, StoreMark, Transfer};
+use cartwheel::transfer::{Completeness, SliceState, StoreAge, StoreMark};
 
 use super::{Board, Runtime, Snapshot, read_metadata};
 
@@ -28,15 +28,12 @@ const FIRST_PAUSE: Duration = Duration::from_secs(1);
 pub struct StoreRebuild {
     node: NodeId,
     ring: Snapshot<Ring>,
-    /// Does not keep the store open: links outlive it at the end of the node.
-    store: Weak<dyn ReplicaStore>,
+
     completeness: Arc<Board<Completeness>>,
     /// A copy for the shards, which need no lock once the store is complete. It changes under that lock.
     is_new: AtomicBool,
-    /// Whether a record was queued since the start. A scan does not show it yet.
-    has_queued: AtomicBool,
-    /// The copy of the records, for operators.
-    pub transfer: Board<Transfer>,
+    /// Whether the store had a record at the start, or one was queued since.
+    has_records: AtomicBool,
 }
 
 impl StoreRebuild {
@@ -51,14 +48,16 @@ impl StoreRebuild {
         let mark = read_metadata(store, key, "mark of the store", StoreMark::parse)?;
         let mark = mark.unwrap_or_default();
         let completeness = Completeness::new(node, mark.started(id, incarnation));
+        // A damaged first table must not keep the node from starting.
+        let first = store.scan(Family::Objects, &[], &[u8::MAX; 4], 1);
+        let has_records = !first.is_ok_and(|first| first.is_empty());
         Ok(Self {
             node,
             ring: ring.clone(),
-            store: Arc::downgrade(&runtime.store),
+
             is_new: AtomicBool::new(completeness.is_new()),
-            has_queued: AtomicBool::new(false),
+            has_records: AtomicBool::new(has_records),
             completeness: Arc::new(Board::new(completeness)),
-            transfer: Board::default(),
         })
     }
 
@@ -104,10 +103,10 @@ impl StoreRebuild {
     /// Notes that a record is queued, before a peer gets it: the store is not empty any more.
     pub fn note_queued(&self) {
         // The shards share the flag, so they write it only once.
-        if !self.has_queued.load(Ordering::Relaxed)
+        if !self.has_records.load(Ordering::Relaxed)
             && !failpoints::is_planted(PlantedBug::CallTheQueuedEmpty)
         {
-            self.has_queued.store(true, Ordering::Relaxed);
+            self.has_records.store(true, Ordering::Relaxed);
         }
     }
 
@@ -116,13 +115,10 @@ impl StoreRebuild {
         if !self.is_new() {
             return StoreState::Complete;
         }
-        let store = self.store.upgrade();
-        let first = store.map(|store| store.scan(Family::Objects, &[], &[u8::MAX; 4], 1));
-        match first {
-            Some(Ok(first)) if first.is_empty() && !self.has_queued.load(Ordering::Relaxed) => {
-                StoreState::Empty
-            }
-            _ => StoreState::Partial,
+        if self.has_records.load(Ordering::Relaxed) {
+            StoreState::Partial
+        } else {
+            StoreState::Empty
         }
     }
 
@@ -168,21 +164,12 @@ impl StoreRebuild {
         in_state.count()
     }
 
-    /// The progress at this time; `None` if the store replies to all reads.
-    pub fn describe(&self, now: Moment) -> Option<TransferDescription> {
-        let missing = self.count(SliceState::Missing);
-        (missing > 0).then(|| {
-            let ring = self.ring.current();
-            let slices = ring.slices_of(self.node, self.node).len().max(missing);
-            let members: Vec<_> = ring
-                .layout()
-                .members()
-                .iter()
-                .map(|member| member.node)
-                .collect();
-            self.transfer
-                .lock()
-                .describe((missing, slices), &members, now)
+    /// `None` if the store replies to all reads.
+    pub fn describe(&self) -> Option<RebuildStatus> {
+        let missing_slices = self.count(SliceState::Missing) as u64;
+        (missing_slices > 0).then(|| RebuildStatus {
+            missing_slices,
+            slices: self.ring.current().slices_of(self.node, self.node).len() as u64,
         })
     }
 

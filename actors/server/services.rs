@@ -16,7 +16,7 @@ use cartwheel::replica::ReplicaError;
 use cartwheel::time::WallTime;
 
 use crate::bridge::{PeerConnections, PeerIdentity, Peers, Router};
-use crate::cluster::{BucketSync, ClusterClock, Members, SyncBuckets};
+use crate::cluster::{ClusterClock, LayoutSyncActor, Members, SyncBuckets};
 use crate::runtime::{StoreRebuild, post};
 use crate::shard::ShardDispatcher;
 use crate::wire::ByteBudget;
@@ -38,7 +38,7 @@ pub struct Services {
     /// The kinds that extensions handle.
     pub extensions: Arc<Kinds>,
     /// Fetches buckets from peers.
-    pub bucket_sync: Addr<BucketSync>,
+    pub layout_sync: Addr<LayoutSyncActor>,
     /// The members that this node knows.
     pub members: Members,
     /// The links to the peers.
@@ -81,7 +81,7 @@ impl Services {
 
     /// Fetches the buckets of a peer that seems to know one unknown here.
     pub fn sync_buckets(&self, peer: NodeId) {
-        post(&self.bucket_sync, SyncBuckets(peer));
+        post(&self.layout_sync, SyncBuckets(peer));
     }
 }
 

@@ -12,6 +12,7 @@ use bytes::Bytes;
 use cartwheel::coordination::{ClientRequest, Coordinator, CoordinatorOptions, Effect, Missed};
 use cartwheel::membership::Gossip;
 use cartwheel::message::client::{ClientReply, RequestError};
+use cartwheel::message::encode;
 use cartwheel::message::replica::{Forwarded, ReplicaStored};
 use cartwheel::node::{NodeId, OperationId, ShardId};
 use cartwheel::replica::{Command, ReplicaError, ReplicaReply};
@@ -171,7 +172,7 @@ impl CoordinatorActor {
                 Effect::HandedOff(reply_to, outcome) => {
                     let node = self.parts.node;
                     reply_to.reply(match outcome {
-                        Ok(()) => Ok(ClientReply::Encoded(Bytes::new())),
+                        Ok(bytes) => Ok(ClientReply::Encoded(encode(&bytes))),
                         Err(error) => {
                             tracing::debug!(%error, "a missed record was not delivered");
                             Err(RequestError::NotStored { node })

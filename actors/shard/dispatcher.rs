@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use actix::Addr;
 use arc_swap::Guard;
+use cartwheel::background::Foreground;
 use cartwheel::coordination::{ClientRequest, Missed, time_to_answer};
 use cartwheel::limits::REQUEST_TIMEOUT_MAX;
 use cartwheel::node::{NodeId, ShardId};
@@ -13,6 +14,7 @@ use cartwheel::replica::Command;
 use cartwheel::ring::{Ring, Target};
 use cartwheel::time::Moment;
 
+use super::ReplicaState;
 use super::coordinator::{CoordinatorActor, HandOff, RepairLocal, Requests};
 use super::figures::ShardFigures;
 use super::replica::{Commands, ReplicaActor, Requester};
@@ -38,6 +40,7 @@ pub struct ShardDispatcher {
     pub replicas: Vec<Addr<ReplicaActor>>,
     /// What these actors show, by shard.
     pub figures: Vec<Arc<Board<ShardFigures>>>,
+    pub replica_states: Vec<Arc<ReplicaState>>,
 }
 
 impl ShardDispatcher {
@@ -70,6 +73,17 @@ impl ShardDispatcher {
             deadline,
         };
         post(&self.coordinators[shard], handoff);
+    }
+
+    /// The client requests that the node has answered since its start.
+    pub fn foreground(&self) -> Foreground {
+        let mut sum = Foreground::default();
+        for figures in &self.figures {
+            let counters = figures.lock().coordinator;
+            sum.answered += counters.requests.all().answered();
+            sum.slow += counters.slow;
+        }
+        sum
     }
 
     /// Repairs a corrupt record of this node. The credits of the sender bound it.

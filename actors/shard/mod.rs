@@ -9,6 +9,7 @@ mod peer_states;
 mod replica;
 mod replica_replies;
 mod replica_slices;
+mod replica_state;
 mod start_numbers;
 mod unknown_buckets;
 
@@ -18,5 +19,6 @@ pub use figures::ShardFigures;
 pub use peer_states::PeerStates;
 pub use replica::{ReplicaActor, ReplicaParts, Requester};
 pub use replica_slices::{JoinClocks, ReadSums, RemoveMarks};
+pub use replica_state::ReplicaState;
 pub use start_numbers::StartNumbers;
 pub use unknown_buckets::UnknownBuckets;

@@ -24,6 +24,7 @@ use cartwheel::store::{
 use cartwheel::version::ContextSecret;
 use tokio::sync::mpsc;
 
+use super::ReplicaState;
 use super::coordinator::{CoordinatorActor, RecordsLost, ReplicaRestarted};
 use super::figures::ShardFigures;
 use super::opening::Opening;
@@ -70,6 +71,7 @@ pub struct ReplicaParts {
     pub rebuild: Arc<StoreRebuild>,
     /// Shows the figures of the shard.
     pub figures: Arc<Board<ShardFigures>>,
+    pub state: Arc<ReplicaState>,
     /// Clock, entropy and store.
     pub runtime: Runtime,
     /// The shard's coordinator.
@@ -271,11 +273,14 @@ impl ReplicaActor {
     }
 
     fn report(&self) {
-        let mut figures = self.parts.figures.lock();
-        figures.report_replica(&self.machine);
-        if figures.unwritten > 0 {
+        let has_unwritten = self.machine.unwritten() > 0;
+        self.parts
+            .state
+            .publish(self.machine.origin(), has_unwritten);
+        if has_unwritten {
             self.parts.rebuild.note_queued();
         }
+        self.parts.figures.lock().report_replica(&self.machine);
     }
 
     /// Continues large reads behind newly arrived commands. The coordinator and the sessions run on the

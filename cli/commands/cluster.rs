@@ -17,7 +17,6 @@ use plan::plan_as_text;
 use progress::progress;
 
 use self::history::history_as_text;
-use super::transfers::show_transfers;
 use crate::arguments::Target;
 use crate::failure::Failure;
 use crate::output::{self, Format};
@@ -70,8 +69,7 @@ enum Action {
     Clear,
     /// Show the last commits
     History,
-    /// Show what nodes copy in the open change, how fast, and what each waits for
-    Transfers,
+
     /// Show the shares of the members before and after a commit
     Plan(Force),
     /// Start to move the data
@@ -190,7 +188,7 @@ impl Cluster {
             let show =
                 async |cluster: ClusterDescription| show(target, &client, cluster, format).await;
             match action {
-                Action::Status => show(client.cluster(None).await?).await,
+                Action::Status => show(client.cluster().await?).await,
                 Action::Join(Nodes { nodes }) => {
                     show(change(&client, nodes, MemberState::Active).await?).await
                 }
@@ -207,7 +205,6 @@ impl Cluster {
                         history_as_text(history)
                     })?)
                 }
-                Action::Transfers => show_transfers(target, format).await,
                 Action::Plan(Force { force }) => {
                     let plan = if force {
                         client.plan_forced_layout().await?
@@ -267,7 +264,7 @@ pub async fn change(
     nodes: Vec<NodeId>,
     state: MemberState,
 ) -> Result<ClusterDescription, Failure> {
-    let change = async |node| client.cluster(Some(MemberChange { node, state })).await;
+    let change = async |node| client.change_member(MemberChange { node, state }).await;
     change_each(client, nodes, state, change).await
 }
 
@@ -277,7 +274,7 @@ async fn change_each(
     state: MemberState,
     change: impl AsyncFn(NodeId) -> Result<ClusterDescription, Error>,
 ) -> Result<ClusterDescription, Failure> {
-    let mut cluster = client.cluster(None).await?;
+    let mut cluster = client.cluster().await?;
     let is_known = |node: &NodeId| cluster.members.iter().any(|member| member.node == *node);
     if let Some(stranger) = nodes.iter().find(|node| !is_known(node)) {
         // Before any change, so that the command does all or nothing.

@@ -5,11 +5,10 @@ use cartwheel_client::Client;
 use clap::Args;
 
 use crate::arguments::Target;
-use crate::connection;
 use crate::failure::Failure;
 use crate::members::{self, Reply};
-use crate::metrics;
 use crate::output::{self, Format};
+use crate::{connection, metrics};
 
 /// Show what every member has counted, in the text format of Prometheus
 ///
@@ -23,11 +22,9 @@ impl Counters {
         let request = async |client: Client| client.counters().await;
         let replies = connection::block_on(members::ask_each(target, request))?;
         let mut nodes: Vec<CountersDescription> = Vec::new();
-        for Reply { member, outcome } in replies {
-            match outcome {
-                Ok(counters) => nodes.push(counters),
-                Err(error) => output::note(&format!("{}: {error}", member.node)),
-            }
+        for member in replies {
+            member.silence().inspect(|line| output::note(line));
+            nodes.extend(member.reply);
         }
         Ok(output::show(format, &nodes, |nodes| {
             metrics::as_text(nodes)

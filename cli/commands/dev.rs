@@ -15,7 +15,6 @@ use serde::Serialize;
 use tokio::time::{sleep, timeout};
 
 use crate::configuration::{self, Setting, Sources};
-use crate::connection;
 use crate::failure::Failure;
 use crate::local_cluster::{
     self, DataLock, Identity, NODES_MAX, NodeProcess, OWN_SETTINGS, Plan, Relays, Roster,
@@ -23,7 +22,7 @@ use crate::local_cluster::{
 use crate::node::{StopReason, Stopping};
 use crate::output::{self, Format};
 use crate::usage_error::UsageError;
-use crate::whole_number;
+use crate::{connection, whole_number};
 
 /// Timeout for a node to become ready: opening its store replays the log.
 const START_WAIT: Duration = Duration::from_secs(60);
@@ -264,7 +263,7 @@ async fn reads(client: &Client, started: &[NodeId]) {
         let all_run = repair.peers.iter().all(|of| started.contains(&of.peer));
         repair.missing_slices > 0 || repair.is_new && all_run
     };
-    while client.repair(None).await.map_or(true, may_refuse) {
+    while client.repair().await.map_or(true, may_refuse) {
         sleep(START_POLL).await;
     }
 }

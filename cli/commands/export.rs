@@ -52,7 +52,7 @@ impl Export {
             // Standard output holds the export.
             output::note(&summary.as_text("exported"))
         } else {
-            transfer::tell(&summary, "exported", format)
+            import_export::tell(&summary, "exported", format)
         }
         summary.into_result(false)?;
         complete

@@ -12,7 +12,7 @@ use serde::Serialize;
 use crate::arguments::Target;
 use crate::connection;
 use crate::failure::Failure;
-use crate::members::{self, Reply};
+use crate::members::{self, NodeReply};
 use crate::output::{self, Format};
 
 /// The time between two reports with --watch.
@@ -32,24 +32,14 @@ pub struct Hints {
     watch: bool,
 }
 
-/// One member with its hints.
-#[derive(Serialize)]
-struct Member {
-    node: NodeId,
-    client: String,
-    /// None if it did not reply.
-    hints: Option<HintsDescription>,
-    /// Reason why there are none.
-    error: Option<String>,
-}
+type Member = NodeReply<HintsDescription>;
 
 impl Hints {
     pub fn run(self, target: &Target, format: Option<Format>) -> Result<(), Failure> {
         connection::block_on(async {
             loop {
                 let request = async |client: cartwheel_client::Client| client.hints().await;
-                let replies = members::ask_each(target, request).await?;
-                let members: Vec<_> = replies.into_iter().map(Member::from).collect();
+                let members = members::ask_each(target, request).await?;
                 if self.watch && format != Some(Format::Json) && io::stdout().is_terminal() {
                     output::raw(CLEAR)?;
                 }
@@ -60,18 +50,6 @@ impl Hints {
                 tokio::time::sleep(WATCH_PAUSE).await;
             }
         })
-    }
-}
-
-impl From<Reply<HintsDescription>> for Member {
-    fn from(reply: Reply<HintsDescription>) -> Self {
-        let (member, hints, error) = reply.into_parts();
-        Self {
-            node: member.node,
-            client: member.client,
-            hints,
-            error,
-        }
     }
 }
 
@@ -89,7 +67,7 @@ const HEADINGS: [&str; 8] = [
 fn as_text(members: &[Member]) -> String {
     let mut table = output::table(&HEADINGS);
     let owners = members.iter().flat_map(|member| {
-        let hints = member.hints.iter().flat_map(|hints| &hints.owners);
+        let hints = member.reply.iter().flat_map(|hints| &hints.owners);
         hints.map(|owner| (member.node, owner))
     });
     for (node, owner) in owners.clone() {
@@ -135,7 +113,7 @@ fn note(member: &Member) -> Option<String> {
     if let Some(error) = error {
         return Some(format!("{node}: {error}"));
     }
-    let counted = member.hints.as_ref()?.counted_ms;
+    let counted = member.reply.as_ref()?.counted_ms;
     let counting = format!("{node}: the hints are still being counted");
     counted.is_none().then_some(counting)
 }
@@ -154,7 +132,7 @@ mod tests {
         Member {
             node,
             client: "127.0.0.1:7400".to_owned(),
-            hints: Some(hints),
+            reply: Some(hints),
             error: None,
         }
     }

@@ -81,7 +81,7 @@ impl Import {
         }
         let may_skip = self.allow_skipped;
         let summary = connection::block_on(self.import(target))?;
-        transfer::tell(&summary, "imported", format);
+        import_export::tell(&summary, "imported", format);
         summary.into_result(may_skip)
     }
 

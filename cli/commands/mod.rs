@@ -14,6 +14,7 @@ mod get;
 mod health;
 mod hints;
 mod import;
+mod jobs;
 mod list;
 mod put;
 mod rebuilds;
@@ -22,7 +23,6 @@ mod ring;
 mod salvage;
 mod serve;
 mod status;
-mod transfers;
 
 use cartwheel_actors::extension::Extension;
 use clap::Subcommand;
@@ -48,6 +48,7 @@ pub enum Command {
     Bucket(OnCluster<bucket::Bucket>),
     Health(OnCluster<health::Health>),
     Status(OnCluster<status::Status>),
+    Jobs(OnCluster<jobs::Jobs>),
     Hints(OnCluster<hints::Hints>),
     Counters(OnCluster<counters::Counters>),
     Repair(OnCluster<repair::Repair>),
@@ -90,6 +91,7 @@ pub fn run(arguments: Arguments, extensions: Vec<Extension>) -> Result<(), Failu
         Command::Bucket(on) => on.command.run(&on.target, format),
         Command::Health(on) => on.command.run(&on.target, format),
         Command::Status(on) => on.command.run(&on.target, format),
+        Command::Jobs(on) => on.command.run(&on.target, format),
         Command::Hints(on) => on.command.run(&on.target, format),
         Command::Counters(on) => on.command.run(&on.target, format),
         Command::Repair(on) => on.command.run(&on.target, format),

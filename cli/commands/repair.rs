@@ -5,27 +5,27 @@ mod equality;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use cartwheel::message::client::{PeerComparisons, RepairChange, RepairDescription};
+use cartwheel::message::client::{PeerComparisons, RepairDescription};
 use cartwheel::node::NodeId;
 use clap::{Args, ValueEnum};
+use equality::{Equality, ago};
 use serde::Serialize;
 
 use crate::arguments::Target;
 use crate::connection;
 use crate::failure::Failure;
-use crate::members::{self, Reply};
+use crate::members::{self, NodeReply};
 use crate::output::{self, Format};
 use crate::usage_error::UsageError;
-use equality::{Equality, ago};
 
 /// The time between two requests of `--wait`.
 const POLL: Duration = Duration::from_millis(500);
 
-/// Show how nodes compare their data with that of other owners, pause this, or begin now
+/// Show or start anti-entropy repair
 ///
-/// Each node compares itself with each other one in turn, and receives the records that it lacks. A node has
-/// everything that another had when their last complete comparison began. The exit code is 0 if any node
-/// replies and 4 if none does.
+/// Each node compares its Merkle trees with those of each peer in turn, and pulls the records that it lacks. A node has
+/// everything that a peer had when their last complete exchange began. `cartwheel jobs` pauses and throttles repair.
+/// The exit code is 0 if any node replies and 4 if none does.
 #[derive(Debug, Args)]
 pub struct Repair {
     /// What every node has to do
@@ -42,39 +42,15 @@ pub struct Repair {
     wait: bool,
 }
 
-#[derive(Clone, Copy, Debug, ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, ValueEnum)]
 enum Change {
-    /// Show the comparisons
+    /// Show the last exchange of each node with each peer
     Status,
-    /// Begin no comparison until `resume`, or until a node restarts. Changes of the layout and rebuilds wait, too
-    Pause,
-    /// Go on
-    Resume,
-    /// Begin one with each other node without a pause
+    /// Start an exchange with each peer at once
     Now,
 }
 
-impl Change {
-    fn request(self) -> Option<RepairChange> {
-        match self {
-            Self::Status => None,
-            Self::Pause => Some(RepairChange::Pause),
-            Self::Resume => Some(RepairChange::Resume),
-            Self::Now => Some(RepairChange::Now),
-        }
-    }
-}
-
-/// One member with its comparisons.
-#[derive(Serialize)]
-struct Member {
-    node: NodeId,
-    client: String,
-    /// None if it did not reply.
-    repair: Option<RepairDescription>,
-    /// Reason why there are none.
-    error: Option<String>,
-}
+type Member = NodeReply<RepairDescription>;
 
 #[derive(Serialize)]
 struct Report {
@@ -92,14 +68,8 @@ impl Repair {
     }
 
     async fn ask(&self, target: &Target) -> Result<Report, Failure> {
-        if self.bucket.is_some() && matches!(self.change, Change::Pause | Change::Resume) {
-            return Err(UsageError::PauseOfBucket.into());
-        }
-        if self.wait && matches!(self.change, Change::Pause) {
-            return Err(UsageError::WaitForPause.into());
-        }
         let (n, began) = (self.n(target).await?, Instant::now());
-        let mut report = Report::ask(target, self.change.request(), n).await?;
+        let mut report = Report::ask(target, self.change, n).await?;
         let (mut waited, mut told) = (Duration::ZERO, BTreeSet::new());
         while self.wait && !report.is_equal_within(waited) {
             if report.is_paused() {
@@ -112,7 +82,8 @@ impl Repair {
             tokio::time::sleep(POLL).await;
             // Before the request: the ages in its replies are from a later time.
             waited = began.elapsed();
-            report = connection::patiently(async || Report::ask(target, None, n).await).await?;
+            report = connection::patiently(async || Report::ask(target, Change::Status, n).await)
+                .await?;
         }
         Ok(report)
     }
@@ -130,18 +101,16 @@ impl Repair {
 }
 
 impl Report {
-    async fn ask(
-        target: &Target,
-        change: Option<RepairChange>,
-        n: Option<u8>,
-    ) -> Result<Self, Failure> {
-        let request = async |client: cartwheel_client::Client| client.repair(change).await;
-        let replies = members::ask_each(target, request).await?;
-        let members: Vec<_> = replies.into_iter().map(Member::from).collect();
-        let repairs = members.iter().flat_map(|member| &member.repair);
+    async fn ask(target: &Target, change: Change, n: Option<u8>) -> Result<Self, Failure> {
+        let request = async |client: cartwheel_client::Client| match change {
+            Change::Status => client.repair().await,
+            Change::Now => client.repair_now().await,
+        };
+        let members = members::ask_each(target, request).await?;
+        let repairs = members.iter().flat_map(|member| &member.reply);
         let proofs = repairs.flat_map(|repair| &repair.slices).copied();
         let proofs = proofs.filter(|proof| n.is_none_or(|n| proof.n == n));
-        let all_replied = members.iter().all(|member| member.repair.is_some());
+        let all_replied = members.iter().all(|member| member.reply.is_some());
         let equality = Equality::new(proofs, all_replied);
         Ok(Self { members, equality })
     }
@@ -149,7 +118,7 @@ impl Report {
     fn is_paused(&self) -> bool {
         self.members
             .iter()
-            .flat_map(|member| &member.repair)
+            .flat_map(|member| &member.reply)
             .any(|repair| repair.is_paused)
     }
 
@@ -162,7 +131,7 @@ impl Report {
     fn obstacles(&self) -> impl Iterator<Item = ((NodeId, NodeId), String)> {
         self.members.iter().flat_map(|member| {
             let node = member.node;
-            let peers = member.repair.iter().flat_map(|repair| &repair.peers);
+            let peers = member.reply.iter().flat_map(|repair| &repair.peers);
             let failed = peers.filter_map(move |PeerComparisons { peer, error, .. }| {
                 Some((
                     (node, *peer),
@@ -182,24 +151,12 @@ impl Report {
     }
 }
 
-impl From<Reply<RepairDescription>> for Member {
-    fn from(reply: Reply<RepairDescription>) -> Self {
-        let (member, repair, error) = reply.into_parts();
-        Self {
-            node: member.node,
-            client: member.client,
-            repair,
-            error,
-        }
-    }
-}
-
 const HEADINGS: [&str; 5] = ["node", "has all of", "as of", "received", "last comparison"];
 
 fn as_text(members: &[Member]) -> String {
     let mut table = output::table(&HEADINGS);
     for member in members {
-        let peers = member.repair.iter().flat_map(|repair| &repair.peers);
+        let peers = member.reply.iter().flat_map(|repair| &repair.peers);
         peers.for_each(|peer| _ = table.add_row(cells(member.node, peer)));
     }
     let notes = members.iter().filter_map(note);
@@ -213,7 +170,7 @@ fn as_text(members: &[Member]) -> String {
 
 fn is_complete(member: &Member) -> bool {
     let complete = |peer: &PeerComparisons| peer.complete_ms.is_some() && peer.error.is_none();
-    let repair = member.repair.as_ref();
+    let repair = member.reply.as_ref();
     repair.is_some_and(|repair| !repair.is_paused && repair.peers.iter().all(complete))
 }
 
@@ -243,10 +200,10 @@ fn note(member: &Member) -> Option<String> {
         missing_slices,
         unreadable,
         ..
-    } = member.repair.as_ref()?;
-    let pause = is_paused.then(|| format!("{node}: paused; `cartwheel repair resume` goes on"));
+    } = member.reply.as_ref()?;
+    let pause = is_paused.then(|| format!("{node}: paused; run `cartwheel jobs resume repair`"));
     let rebuild = (*missing_slices > 0).then(|| {
-        format!("{node}: its store is new or an old copy: {missing_slices} slices have to be merged from other owners before it replies to reads of them; `cartwheel status` shows the progress")
+        format!("{node}: its store is new or an old copy: {missing_slices} slices have to be merged from other owners before it replies to reads of them; `cartwheel jobs` shows the progress")
     });
     let damage = (!unreadable.is_empty()).then(|| {
         let partitions = unreadable.len();
@@ -285,7 +242,7 @@ mod tests {
         let member = |repair| Member {
             node: NodeId(1),
             client: "127.0.0.1:7400".to_owned(),
-            repair: Some(repair),
+            reply: Some(repair),
             error: None,
         };
         let healthy = RepairDescription {

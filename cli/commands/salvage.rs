@@ -15,6 +15,9 @@ use cartwheel_actors::extension::Extension;
 use cartwheel_client::Client;
 use clap::{Args, ValueHint};
 use futures::future::join_all;
+use lost_store::{LostStore, refused};
+use offer::Offers;
+use report::{Line, Report};
 
 use crate::arguments::Target;
 use crate::configuration::{self, Sources};
@@ -22,9 +25,6 @@ use crate::failure::Failure;
 use crate::output::{self, Format};
 use crate::policy::policy;
 use crate::{connection, node};
-use lost_store::{LostStore, refused};
-use offer::Offers;
-use report::{Line, Report};
 
 /// Offer the cluster the values on the disk of a node that was declared lost
 ///
@@ -172,7 +172,7 @@ impl Salvage {
 
 /// A member that comes back brings its values itself, and they would be there twice.
 async fn check_lost(client: &Client, config: &Config) -> Result<(), Failure> {
-    let (node, members) = (config.node.id, client.cluster(None).await?.members);
+    let (node, members) = (config.node.id, client.cluster().await?.members);
     if members
         .iter()
         .any(|member| member.node == node && member.state != MemberState::Removed)

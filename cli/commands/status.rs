@@ -5,8 +5,8 @@ use std::time::Duration;
 use cartwheel::failure::PeerState;
 use cartwheel::health::Health;
 use cartwheel::message::client::{
-    ClockStatus, ExtensionState, ExtensionStatus, PeerStatus, ShardStatus, StatusDescription,
-    TransferDescription,
+    ClockStatus, ExtensionState, ExtensionStatus, PeerStatus, RebuildStatus, ShardStatus,
+    StatusDescription,
 };
 use cartwheel::node::NodeId;
 use cartwheel::store::DiskUsage;
@@ -14,7 +14,6 @@ use clap::Args;
 use indicatif::HumanBytes;
 use serde::Serialize;
 
-use super::transfers::{time_left, waits_for};
 use crate::arguments::Target;
 use crate::connection;
 use crate::failure::Failure;
@@ -59,7 +58,7 @@ struct NodeStatus {
     clock: Option<ClockStatus>,
     uptime_ms: u64,
     restarts: u64,
-    rebuild: Option<TransferDescription>,
+    rebuild: Option<RebuildStatus>,
     shards: Vec<ShardStatus>,
     peers: Vec<PeerStatus>,
     extensions: Vec<ExtensionStatus>,
@@ -205,22 +204,14 @@ fn fault_line(member: &Member) -> Option<String> {
     })
 }
 
-/// The progress of a member that rebuilds its store.
 fn rebuild_line(member: &Member) -> Option<String> {
-    let rebuild = member.status.as_ref()?.rebuild.as_ref()?;
-    let TransferDescription {
-        records,
-        of_records,
-        per_second,
-        ..
-    } = rebuild;
-    let left = rebuild.eta_ms.map(Duration::from_millis).map(time_left);
-    let left = left
-        .map(|left| format!(", {left} left"))
-        .unwrap_or_default();
-    let (node, wait) = (member.node, waits_for(&rebuild.waits_for));
+    let RebuildStatus {
+        missing_slices,
+        slices,
+    } = member.status.as_ref()?.rebuild?;
+    let node = member.node;
     Some(format!(
-        "{node}: rebuilt {records} of about {of_records} records, {per_second} per second{left}; it waits for {wait}"
+        "{node}: the rebuild lacks {missing_slices} of {slices} slices; `cartwheel jobs` shows its progress"
     ))
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 use cartwheel::limits::REQUEST_TIMEOUT_MAX;
 use cartwheel::message::client::RequestError;
 use cartwheel::message::frame::Flags;
+use cartwheel::message::{Access, Kind};
 use tokio::time::{Instant, sleep};
 use tracing::debug;
 
@@ -26,6 +27,13 @@ pub(crate) enum Effect {
 }
 
 impl Effect {
+    /// The access column of the message table. An extension's message may write.
+    pub(crate) fn of(kind: Kind) -> Self {
+        match kind.entry().map(|entry| entry.access) {
+            Some(Access::Read) => Self::Read,
+            Some(Access::Write) | None => Self::Write,
+        }
+    }
     /// Nodes remember a replaced write for a limited time: a later attempt could bring its value back.
     fn limit(self, mut time: TimeLimit) -> TimeLimit {
         if self == Self::Write {

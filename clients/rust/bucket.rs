@@ -97,7 +97,7 @@ impl Bucket {
         };
         let shared = self.client.shared();
         let time = shared.time(None);
-        shared.exchange().ask(&message, Effect::Read, time).await
+        shared.exchange().ask(&message, time).await
     }
 
     /// Returns why one of the nodes still has the record of a deleted key.
@@ -108,6 +108,6 @@ impl Bucket {
         };
         let shared = self.client.shared();
         let time = shared.time(None);
-        shared.exchange().ask(&message, Effect::Read, time).await
+        shared.exchange().ask(&message, time).await
     }
 }

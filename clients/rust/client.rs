@@ -7,9 +7,9 @@ use cartwheel::layout::EpochRecord;
 use cartwheel::message::Message;
 use cartwheel::message::client::{
     BucketCreate, BucketList, Cluster, ClusterDescription, Counters, CountersDescription, Hints,
-    HintsDescription, LayoutCancel, LayoutCommit, LayoutHistory, LayoutPlan, LayoutStage,
-    MemberChange, PlannedLayout, Repair, RepairChange, RepairDescription, Ring, RingDescription,
-    StagedChange, Status, StatusDescription, Transfers, TransfersDescription,
+    HintsDescription, Jobs, JobsChange, LayoutCancel, LayoutCommit, LayoutHistory, LayoutPlan,
+    LayoutStage, MemberChange, PlannedLayout, Repair, RepairDescription, RepairNow, Ring,
+    RingDescription, StagedChange, Status, StatusDescription,
 };
 use cartwheel::node::NodeId;
 use cartwheel::version::RequestId;
@@ -20,6 +20,7 @@ use crate::builder::ClientBuilder;
 use crate::error::Error;
 use crate::settings::Settings;
 use crate::shared::Shared;
+use crate::{JobChange, JobKind, JobsDescription};
 
 /// A client of one cluster. Clones share its connections, which close when the last clone is dropped.
 #[derive(Clone, Debug)]
@@ -43,136 +44,123 @@ impl Client {
         Bucket::new(self.clone(), name)
     }
 
-    /// Creates a bucket, for which every member must be up. The nodes mint its id.
+    /// Creates a bucket; a majority of the members must be up. The nodes choose its id. Creating a bucket that exists
+    /// with the same policy succeeds.
     pub async fn create_bucket(&self, policy: BucketPolicy) -> Result<BucketPolicy, Error> {
-        let message = BucketCreate { bucket: policy };
-        // Creating a bucket that exists with the same policy succeeds, so a retry is safe.
-        let exchange = self.0.exchange();
-        let created = exchange.ask(&message, Effect::Write, self.0.time(None));
-        Ok(created.await?.bucket)
+        Ok(self.ask(&BucketCreate { bucket: policy }).await?.bucket)
     }
 
     /// Lists all buckets.
     pub async fn buckets(&self) -> Result<Vec<BucketPolicy>, Error> {
-        let exchange = self.0.exchange();
-        let listed = exchange.ask(&BucketList, Effect::Read, self.0.time(None));
-        let buckets = listed.await?.into_iter();
+        let buckets = self.ask(&BucketList).await?.into_iter();
         Ok(buckets.map(|description| description.bucket).collect())
     }
 
     /// Returns the status of one of the nodes. For a specific node, build a client with only its
     /// endpoint.
     pub async fn status(&self) -> Result<StatusDescription, Error> {
-        let time = self.0.time(None);
-        self.0.exchange().ask(&Status, Effect::Read, time).await
+        self.ask(&Status).await
     }
 
-    /// Returns the hints of one of the nodes: the writes that others have missed.
+    /// Returns the hints that one of the nodes keeps for other owners.
     pub async fn hints(&self) -> Result<HintsDescription, Error> {
-        let time = self.0.time(None);
-        self.0.exchange().ask(&Hints, Effect::Read, time).await
+        self.ask(&Hints).await
     }
 
-    /// Returns what one of the nodes has counted since its start.
+    /// Returns the counters of one of the nodes, since its start.
     pub async fn counters(&self) -> Result<CountersDescription, Error> {
-        let time = self.0.time(None);
-        self.0.exchange().ask(&Counters, Effect::Read, time).await
+        self.ask(&Counters).await
     }
 
-    /// Returns the comparisons of one of the nodes with the other owners, after a change if there is one.
-    pub async fn repair(&self, change: Option<RepairChange>) -> Result<RepairDescription, Error> {
-        let time = self.0.time(None);
-        let exchange = self.0.exchange();
-        exchange.ask(&Repair { change }, Effect::Read, time).await
+    /// Returns the state of anti-entropy on one of the nodes.
+    pub async fn repair(&self) -> Result<RepairDescription, Error> {
+        self.ask(&Repair).await
+    }
+
+    /// Starts an anti-entropy exchange of one of the nodes with each of its peers.
+    pub async fn repair_now(&self) -> Result<RepairDescription, Error> {
+        self.ask(&RepairNow).await
+    }
+
+    /// Returns the background jobs of one of the nodes.
+    pub async fn jobs(&self) -> Result<JobsDescription, Error> {
+        self.ask(&Jobs).await
+    }
+
+    /// Pauses, resumes or throttles a kind of job on all nodes, also after restarts and on nodes that join later. A
+    /// majority of the members must be up.
+    pub async fn change_jobs(
+        &self,
+        kind: JobKind,
+        change: JobChange,
+    ) -> Result<JobsDescription, Error> {
+        self.ask(&JobsChange { kind, change }).await
     }
 
     /// Returns the members and the owners of the partitions, as one of the nodes knows them.
     pub async fn ring(&self) -> Result<RingDescription, Error> {
-        let time = self.0.time(None);
-        self.0.exchange().ask(&Ring, Effect::Read, time).await
+        self.ask(&Ring).await
     }
 
-    /// Returns the members and the progress of a change of the layout, as one of the nodes knows them, after a change of
-    /// one member if there is one.
-    pub async fn cluster(&self, change: Option<MemberChange>) -> Result<ClusterDescription, Error> {
-        let time = self.0.time(None);
-        let exchange = self.0.exchange();
-        exchange.ask(&Cluster { change }, Effect::Read, time).await
+    /// Returns the members and the progress of a layout change, as one of the nodes knows them.
+    pub async fn cluster(&self) -> Result<ClusterDescription, Error> {
+        self.ask(&Cluster).await
+    }
+
+    /// Stages a join or a decommission for the next layout, or force-removes a member at once.
+    pub async fn change_member(&self, change: MemberChange) -> Result<ClusterDescription, Error> {
+        self.ask(&change).await
     }
 
     /// Stages a change for the next layout. Returns the members afterwards.
     pub async fn stage_layout(&self, change: StagedChange) -> Result<ClusterDescription, Error> {
-        let time = self.0.time(None);
-        let exchange = self.0.exchange();
-        let stage = LayoutStage { change };
-        exchange.ask(&stage, Effect::Read, time).await
+        self.ask(&LayoutStage { change }).await
     }
 
-    /// Returns the last changes of the layout, the oldest first.
+    /// Returns the last layout changes, the oldest first.
     pub async fn layout_history(&self) -> Result<Vec<EpochRecord>, Error> {
-        let time = self.0.time(None);
-        let exchange = self.0.exchange();
-        exchange.ask(&LayoutHistory, Effect::Read, time).await
-    }
-
-    /// Returns what one of the nodes copies in the open change of the layout.
-    pub async fn transfers(&self) -> Result<TransfersDescription, Error> {
-        let time = self.0.time(None);
-        let exchange = self.0.exchange();
-        exchange.ask(&Transfers, Effect::Read, time).await
+        self.ask(&LayoutHistory).await
     }
 
     /// Returns what the next layout would change.
     pub async fn plan_layout(&self) -> Result<PlannedLayout, Error> {
-        let time = self.0.time(None);
-        let plan = LayoutPlan { force: false };
-        self.0.exchange().ask(&plan, Effect::Read, time).await
+        self.ask(&LayoutPlan { force: false }).await
     }
 
     /// Returns what [`force_layout`](Self::force_layout) would change.
     pub async fn plan_forced_layout(&self) -> Result<PlannedLayout, Error> {
-        let (plan, time) = (LayoutPlan { force: true }, self.0.time(None));
-        self.0.exchange().ask(&plan, Effect::Read, time).await
+        self.ask(&LayoutPlan { force: true }).await
     }
 
-    /// Starts the next layout, although a node that gains partitions may be down, unreachable or short of disk space.
+    /// Commits the next layout, although a node that gains partitions may be down, unreachable or short of disk space.
     pub async fn force_layout(&self) -> Result<PlannedLayout, Error> {
         let (without, force) = (Vec::new(), true);
         self.ask(&LayoutCommit { without, force }).await
     }
 
-    /// Cancels the open change of the layout: the old owners keep the data. It is refused once reads may have turned to the
+    /// Cancels the open layout change: the old owners keep the data. It is refused once reads may have turned to the
     /// new owners, and while fewer than half of the old members reply.
     pub async fn cancel_layout(&self) -> Result<ClusterDescription, Error> {
         self.ask(&LayoutCancel).await
     }
 
-    /// Starts the next layout: the nodes move the data in the background. It is refused if a node that gains partitions is
-    /// down, unreachable for a peer, or short of disk space.
+    /// Commits the next layout, which starts a rebalance. It is refused if a node that gains partitions is down,
+    /// unreachable for a peer, or short of disk space.
     pub async fn commit_layout(&self) -> Result<PlannedLayout, Error> {
-        let time = self.0.time(None);
-        let exchange = self.0.exchange();
-        let commit = LayoutCommit::default();
-        exchange.ask(&commit, Effect::Write, time).await
+        self.ask(&LayoutCommit::default()).await
     }
 
-    /// Starts a layout without members that are lost for good, where no majority is left: the other members go on alone,
-    /// and give up the writes that only the lost ones have.
+    /// Commits a layout without permanently lost members, where no majority is left. Writes that only the lost members
+    /// have are lost.
     pub async fn commit_layout_without(&self, lost: Vec<NodeId>) -> Result<PlannedLayout, Error> {
-        let time = self.0.time(None);
-        let exchange = self.0.exchange();
-        let commit = LayoutCommit {
-            without: lost,
-            force: false,
-        };
-        exchange.ask(&commit, Effect::Write, time).await
+        let (without, force) = (lost, false);
+        self.ask(&LayoutCommit { without, force }).await
     }
 
-    /// Sends a message of an extension to one of the nodes. It may be retried, so handling it twice must
+    /// Sends any message to one of the nodes, such as that of an extension. It may be retried, so handling it twice must
     /// be safe.
     pub async fn ask<M: Message>(&self, message: &M) -> Result<M::Reply, Error> {
-        let time = self.0.time(None);
-        self.0.exchange().ask(message, Effect::Write, time).await
+        self.0.exchange().ask(message, self.0.time(None)).await
     }
 
     pub(crate) fn shared(&self) -> &Arc<Shared> {

@@ -77,10 +77,10 @@ impl Exchange {
     pub(crate) async fn ask<M: Message>(
         &self,
         message: &M,
-        effect: Effect,
+
         time: TimeLimit,
     ) -> Result<M::Reply, Error> {
-        let asked = self.ask_with_route(message, effect, &[], false, time);
+        let asked = self.ask_with_route(message, &[], false, time);
         let (reply, _) = asked.await?;
         Ok(reply)
     }
@@ -90,11 +90,12 @@ impl Exchange {
     pub(crate) async fn ask_with_route<M: Message>(
         &self,
         message: &M,
-        effect: Effect,
+
         owners: &[usize],
         repeated: bool,
         time: TimeLimit,
     ) -> Result<(M::Reply, Route), Error> {
+        let effect = Effect::of(M::KIND);
         let attempts = Attempts::new(&self.settings, effect, repeated, time);
         let (frame, route) = self
             .send(M::KIND, encode(message), owners, attempts)

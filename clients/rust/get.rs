@@ -53,7 +53,7 @@ impl Get {
         let time = self.target.time(self.timeout);
         let exchange = self.target.exchange();
         let owners = exchange.owners(&message.bucket, &message.key);
-        let got = exchange.ask_with_route(&message, Effect::Read, owners, false, time);
+        let got = exchange.ask_with_route(&message, owners, false, time);
         let (got, _) = got.await?;
         Ok(got.into())
     }

@@ -115,9 +115,9 @@ pub use cartwheel::key::{BucketId, KeyHash, PartitionId};
 pub use cartwheel::message::Message;
 pub use cartwheel::message::client::{
     CountersDescription, Explain, ExplainEvent, ExplainStep, HintsDescription, HintsForOwner,
-    Located, MemberDescription, PeerComparisons, PeerStatus, RepairChange, RepairDescription,
-    RequestError, RingDescription, ShardStatus, SliceProof, StatusDescription,
-    TombstoneDescription, TombstoneWait,
+    JobChange, JobDescription, JobKind, JobState, JobsDescription, Located, MemberDescription,
+    PeerComparisons, PeerStatus, RepairDescription, RequestError, RingDescription, ShardStatus,
+    SliceProof, StatusDescription, TombstoneDescription, TombstoneWait,
 };
 pub use cartwheel::node::{ClusterId, NodeId, StoreId};
 pub use cartwheel::quorum::QuorumKind;

@@ -79,11 +79,7 @@ impl List {
             limit: self.limit,
         };
         let time = self.target.time(self.timeout);
-        let listed = self
-            .target
-            .exchange()
-            .ask(&message, Effect::Read, time)
-            .await?;
+        let listed = self.target.exchange().ask(&message, time).await?;
         Ok(listed.into())
     }
 

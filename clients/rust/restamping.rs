@@ -63,7 +63,7 @@ impl Exchange {
     ) -> Result<(M::Reply, Route), Error> {
         let (mut failed, mut restamps) = (Vec::new(), 0);
         loop {
-            let sent = self.ask_with_route(&message, Effect::Write, owners, repeated, time);
+            let sent = self.ask_with_route(&message, owners, repeated, time);
             let error = match sent.await {
                 Ok((reply, mut route)) => {
                     route.failed.splice(..0, failed);

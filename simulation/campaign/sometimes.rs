@@ -39,7 +39,7 @@ impl Kind {
 }
 
 /// What must happen sometimes in every kind.
-const SOMETIMES: [&str; 49] = [
+const SOMETIMES: [&str; 52] = [
     "a connection that was broken",
     "a connection that broke as it was written to",
     "a connect that was refused since the node had ended",
@@ -75,7 +75,10 @@ const SOMETIMES: [&str; 49] = [
     "a panic of the hint store",
     "a panic of anti-entropy",
     "a panic of the scrub",
-    "a panic of the bucket sync",
+    "a panic of the layout sync",
+    "a panic of the scheduler",
+    "a panic of the transfer",
+    "a panic of the GC",
     "a panic of the gossip",
     "a panic of the clock watch",
     "a panic amid commands for a replica",

@@ -51,7 +51,7 @@ async fn change(
     node: NodeId,
     dice: &mut Dice,
 ) -> Result<(String, u64), Error> {
-    let known = client.cluster(None).await?;
+    let known = client.cluster().await?;
     let mut members = known.members.iter();
     let away = members.find(|member| member.state != MemberState::Active);
     let (away, is_simple) = (away.map(|away| away.node), dice.below(3) > 0);
@@ -75,7 +75,7 @@ async fn change(
         Err(_) => "a capacity that was changed",
     };
     match change {
-        Ok((node, state)) => client.cluster(Some(MemberChange { node, state })).await?,
+        Ok((node, state)) => client.change_member(MemberChange { node, state }).await?,
         Err(change) => client.stage_layout(change).await?,
     };
     let epoch = client.force_layout().await?.epoch;
@@ -84,7 +84,7 @@ async fn change(
 }
 
 async fn commit(client: &Client, change: MemberChange) -> Result<u64, Error> {
-    client.cluster(Some(change)).await?;
+    client.change_member(change).await?;
     Ok(client.force_layout().await?.epoch)
 }
 
@@ -113,7 +113,7 @@ pub async fn settled(cluster: &Cluster) {
         let mut views = Vec::new();
         for node in 1..=cluster.nodes() {
             let client = cluster.observer([node]).await;
-            let described = client.unrecorded().cluster(None).await;
+            let described = client.unrecorded().cluster().await;
             views.push(described.ok().map(|cluster| cluster.view));
         }
         let is_settled = views[0].is_some_and(|view| view.phase == Phase::Settled);

@@ -28,29 +28,28 @@ pub struct Foreground {
     pub slow: u64,
 }
 
+/// The last count of a peer's client requests.
+#[derive(Debug, Default)]
+pub struct RemoteLoad(Option<(u64, u64)>);
+
+impl RemoteLoad {
+    /// Takes the peer's answered and slow requests since its start. Returns those since the last call.
+    pub fn observe(&mut self, (answered, slow): (u64, u64)) -> Foreground {
+        let before = self.0.replace((answered, slow)).unwrap_or((answered, slow));
+        Foreground {
+            answered: answered.saturating_sub(before.0),
+            slow: slow.saturating_sub(before.1),
+        }
+    }
+}
+
 /// The outcome of some deliveries.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(derive_more::AddAssign, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Delivered {
     /// Records that were sent to an owner.
     pub tried: u32,
     /// Those that it has stored.
     pub delivered: u32,
-}
-
-impl AddAssign for Delivered {
-    fn add_assign(&mut self, other: Self) {
-        self.tried += other.tried;
-        self.delivered += other.delivered;
-    }
-}
-
-impl From<&HintsPulled> for Delivered {
-    fn from(pulled: &HintsPulled) -> Self {
-        Self {
-            tried: pulled.tried,
-            delivered: pulled.delivered,
-        }
-    }
 }
 
 /// Controls how many records are delivered at the same time.

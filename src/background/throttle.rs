@@ -35,17 +35,19 @@ const REST_MAX: Duration = Duration::from_millis(2);
 const WINDOW_REQUESTS: u64 = 10;
 const WINDOW: Duration = Duration::from_millis(250);
 
-/// One step of a copy.
+/// What one step of a job has done.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct CopyStep {
-    /// Its start.
-    pub began: Moment,
-    /// The records that it has moved.
+pub struct StepReport {
+    /// The records that it has processed.
     pub outcome: Delivered,
-    /// Those that it has read to compare them.
+    /// The records that it has read to compare them.
     pub read: u64,
-    /// The requests of clients until its end.
-    pub requests: Foreground,
+    /// The bytes that count against the rate limit.
+    pub bytes: u64,
+    /// The client requests of the peer since the last step.
+    pub remote: Foreground,
+    /// Under client load the next step waits so many times as long as this one took.
+    pub delay_factor: u32,
 }
 
 /// Controls the size of the steps of one copy, and the rests between them.
@@ -60,8 +62,6 @@ pub struct CopyPace {
     /// The start of the window, and the requests until then.
     window: Option<(Moment, u64)>,
     has_clients: bool,
-    /// The factor of the rests.
-    patience: u32,
 }
 
 impl Default for CopyPace {
@@ -74,21 +74,11 @@ impl Default for CopyPace {
             fixed: None,
             window: None,
             has_clients: true,
-            patience: 1,
         }
     }
 }
 
 impl CopyPace {
-    /// The pace of a planned move, and of handing records on. Its rests are so many times those of an urgent copy: several
-    /// nodes copy at once in a change of the layout.
-    pub fn patient(patience: u32) -> Self {
-        Self {
-            patience,
-            ..Self::default()
-        }
-    }
-
     /// The records or leaves of the next step, at least one.
     pub fn at_once(&self) -> u16 {
         let size = if self.is_probe() { PROBE } else { self.size };
@@ -103,17 +93,31 @@ impl CopyPace {
         self.bound.makes_way()
     }
 
-    /// Takes a step that has just ended. Returns the rest before the next one.
+    /// The deliveries in flight, by feedback from slow client requests.
+    pub fn concurrency(&self) -> u16 {
+        self.bound.at_once()
+    }
+
+    pub fn is_under_load(&self) -> bool {
+        self.has_clients
+    }
+
+    /// Takes a step that has just ended, and the client requests until now. Returns the delay before the next step.
     #[must_use]
-    pub fn observe(&mut self, step: CopyStep, now: Moment) -> Duration {
-        let (took, requests) = (now.since(step.began), step.requests);
+    pub fn observe(
+        &mut self,
+        step: &StepReport,
+        took: Duration,
+        requests: Foreground,
+        now: Moment,
+    ) -> Duration {
         self.bound.observe(step.outcome, requests);
         if self.has_clients {
             self.resize(took, step.read.max(step.outcome.tried.into()));
         }
         self.count(requests.answered, now);
         match self.has_clients {
-            true => took.min(REST_MAX) * self.patience,
+            true => took.min(REST_MAX) * step.delay_factor,
             false => Duration::ZERO,
         }
     }
@@ -168,15 +172,12 @@ mod tests {
                 answered: now.as_micros() * rate / 1_000_000,
                 slow: 0,
             };
-            rest = pace.observe(
-                CopyStep {
-                    began,
-                    requests,
-                    read: pace.at_once().into(),
-                    ..CopyStep::default()
-                },
-                now,
-            );
+            let step = StepReport {
+                read: pace.at_once().into(),
+                delay_factor: 1,
+                ..StepReport::default()
+            };
+            rest = pace.observe(&step, now.since(began), requests, now);
         }
         (pace.at_once(), rest)
     }
@@ -204,11 +205,17 @@ mod tests {
     }
 
     #[test]
-    fn a_patient_copy_rests_longer() {
-        let end = Moment::default().after(REST_MAX);
-        let rest = |mut pace: CopyPace| pace.observe(CopyStep::default(), end);
-        assert_eq!(rest(CopyPace::default()), REST_MAX);
-        assert_eq!(rest(CopyPace::patient(10)), REST_MAX * 10);
-        assert_eq!(rest(CopyPace::patient(0)), Duration::ZERO);
+    fn the_delay_factor_scales_the_delay() {
+        let delay = |delay_factor| {
+            let step = StepReport {
+                delay_factor,
+                ..StepReport::default()
+            };
+            CopyPace::default().observe(&step, REST_MAX, Foreground::default(), Moment::default())
+        };
+        assert_eq!(
+            [1, 10, 0].map(delay),
+            [REST_MAX, REST_MAX * 10, Duration::ZERO]
+        );
     }
 }

@@ -53,9 +53,9 @@ impl ChangeVote {
 
     /// Whether a node with this vote must refuse the new buckets of a layout: the epoch that cancels it may lack them,
     /// and their creation needs a majority of the old members.
-    pub fn refuses_buckets_of(self, other: &LayoutState, own: &LayoutState) -> bool {
+    pub fn refuses_metadata_of(self, other: &LayoutState, own: &LayoutState) -> bool {
         let is_cancelled = self.cancels && self.epoch == other.epoch.number;
-        let has_more = other.epoch.buckets.len() > own.epoch.buckets.len();
+        let has_more = other.epoch.metadata.revision > own.epoch.metadata.revision;
         is_cancelled && other.phase <= Phase::Copying && has_more
     }
 }
@@ -222,7 +222,7 @@ fn back_to(former: &Epoch, open: &Epoch) -> Epoch {
         lineage: open.lineage.clone(),
         departed: departed.filter(|former| !is_member(former.node)).collect(),
         history,
-        buckets: open.buckets.clone(),
+        metadata: open.metadata.clone(),
         ..former.clone()
     }
 }

@@ -17,6 +17,17 @@ impl Ring {
         departed.filter(|former| may_have_records(former, list))
     }
 
+    /// The peers of a node's anti-entropy and GC: the other members, and decommissioned nodes that may still have
+    /// records. A node that waits to join has none, and must neither hold up GC nor count for it.
+    pub fn exchange_peers(&self, node: NodeId, list: &MemberList) -> Vec<NodeId> {
+        let members = self.layout.members().iter().map(|member| member.node);
+        let departed = self.departed(list).map(|former| former.node);
+        members
+            .chain(departed)
+            .filter(|peer| *peer != node)
+            .collect()
+    }
+
     /// Whether a node has data, or may have some that it has not handed on.
     pub fn may_have_data(&self, node: NodeId, list: &MemberList) -> bool {
         let mut departed = self.departed(list);

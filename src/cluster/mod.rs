@@ -1,9 +1,9 @@
 //! Cluster administration: the commands of operators, and the phases of a layout change (REPLICATION.md, section 9).
 
-mod buckets;
 mod cancel;
 mod decommission;
 mod force_remove;
+mod metadata;
 mod phases;
 mod plan;
 mod progress;
@@ -11,14 +11,16 @@ mod readiness;
 mod removal;
 mod removal_checker;
 mod stage;
+mod voter;
 mod warnings;
 
-pub use buckets::NewBucket;
 pub use cancel::{CancelError, ChangeVote};
 pub use force_remove::SurvivorsError;
+pub use metadata::NewBucket;
 pub use phases::{Move, Reports};
 pub use plan::PlanError;
 pub use progress::Progress;
 pub use readiness::{ReadinessError, check_readiness};
 pub use removal::RemovalError;
 pub use stage::StageError;
+pub use voter::{EpochVote, Voter};

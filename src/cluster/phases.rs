@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Progress;
 use crate::failpoints::{self, PlantedBug};
-use crate::layout::{Lineage, Phase, View};
+use crate::layout::{Lineage, Phase, Turn, View};
 use crate::membership::{Gossip, PHI_DOWN};
 use crate::node::NodeId;
 use crate::ring::Ring;
@@ -51,6 +51,19 @@ impl Reports {
         let is_within = |progress: &mut Progress| progress.lineage == lineage.id();
         self.progress.retain(|_, progress| is_within(progress));
         self
+    }
+
+    /// The nodes with a newer layout, in the order in which to ask them: the first may be down permanently.
+    pub fn newer_than(&self, own: Turn) -> Vec<NodeId> {
+        let mut newer: Vec<_> = self
+            .progress
+            .iter()
+            .filter(|(_, progress)| progress.turn() > own)
+            .collect();
+        newer.sort_by_key(|(node, progress)| {
+            (self.away.contains(node), std::cmp::Reverse(progress.turn()))
+        });
+        newer.into_iter().map(|(node, _)| *node).collect()
     }
 
     fn has_reached(&self, node: NodeId, view: View) -> bool {
@@ -99,6 +112,35 @@ impl Ring {
             let is_same = moved.to.len() == moved.from.len() && moved.gaining().next().is_none();
             (!is_same).then_some(moved)
         })
+    }
+
+    /// The later phase of its own epoch that a node follows next: one that a peer has reached, or the next one once all
+    /// have done their part. `reports` are those of its lineage.
+    pub fn phase_to_follow(&self, reports: &Reports) -> Option<Phase> {
+        let own = self.layout.view();
+        match reports
+            .progress
+            .values()
+            .map(|progress| progress.view)
+            .max()
+        {
+            Some(newest) if newest.epoch > own.epoch => None,
+            Some(newest) if newest > own => Some(newest.phase),
+            _ => self.next_phase(reports),
+        }
+    }
+
+    /// What a node publishes that lacks so many of the slices that it gains.
+    pub fn progress(&self, missing_slices: usize, confirmed: u64, handed_on: u64) -> Progress {
+        let view = self.layout.view();
+        Progress {
+            view,
+            copied: view.epoch - u64::from(missing_slices > 0),
+            confirmed,
+            handed_on,
+            lineage: self.layout.lineage().id(),
+            metadata: self.layout.state().epoch.metadata.revision,
+        }
     }
 
     /// The next phase of the open change, once the nodes have done their part in this one.
@@ -202,6 +244,7 @@ impl Ring {
 
 #[cfg(test)]
 mod tests {
+    use crate::layout::Metadata;
     use std::sync::Arc;
 
     use super::*;
@@ -225,7 +268,7 @@ mod tests {
         let epoch = Epoch {
             number: 2,
             after: Turn::default(),
-            buckets: Vec::new(),
+            metadata: Metadata::default(),
             lineage: Lineage::default(),
             members: (1..=4).map(member).collect(),
             owners: vec![owners.map(NodeId).to_vec()],
@@ -251,7 +294,7 @@ mod tests {
             confirmed: 0,
             handed_on: 0,
             lineage: 0,
-            buckets: 0,
+            metadata: 0,
         };
         Reports {
             progress: nodes.map(|node| (node, progress)).collect(),

@@ -115,7 +115,7 @@ impl Ring {
             members,
             candidates,
             history: Vec::new(),
-            buckets: epoch.buckets.clone(),
+            metadata: epoch.metadata.clone(),
         })
     }
 
@@ -359,7 +359,7 @@ mod tests {
             ring.check_next(&Epoch {
                 after: Turn {
                     epoch: number - 1,
-                    buckets: 0,
+                    metadata: 0,
                 },
                 number,
                 ..Epoch::first(members, 0)

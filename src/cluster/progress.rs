@@ -17,8 +17,8 @@ pub struct Progress {
     pub handed_on: u64,
     /// The lineage of its layout.
     pub lineage: u64,
-    /// The buckets that its layout has.
-    pub buckets: u32,
+    /// The revision of its cluster metadata.
+    pub metadata: u32,
 }
 
 impl Progress {
@@ -26,7 +26,7 @@ impl Progress {
     pub fn turn(&self) -> Turn {
         Turn {
             epoch: self.view.epoch,
-            buckets: self.buckets,
+            metadata: self.metadata,
         }
     }
 }

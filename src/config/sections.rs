@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 
 use super::{MemoryBudget, hex};
+use crate::hints::HintBounds;
 use crate::node::{ClusterId, NodeId};
 use crate::version::ContextSecret;
 
@@ -250,4 +251,13 @@ pub struct SupervisionSection {
     pub extension_restarts_max: u32,
     /// Its window.
     pub extension_window_ms: u32,
+}
+
+impl RepairSection {
+    pub fn hint_bounds(&self) -> HintBounds {
+        HintBounds {
+            of_owner: self.hint_owner_bytes_max,
+            in_all: self.hint_bytes_max,
+        }
+    }
 }

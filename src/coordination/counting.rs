@@ -22,7 +22,7 @@ impl<C> Coordinator<C> {
                         counters.siblings.count(got.values.len());
                     }
                 }
-                Effect::HandedOff(_, Ok(())) => counters.handed_off += 1,
+                Effect::HandedOff(_, Ok(_)) => counters.handed_off += 1,
                 _ => {}
             }
         }

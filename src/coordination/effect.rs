@@ -19,5 +19,5 @@ pub enum Effect<C> {
     /// Reply to a client.
     Reply(C, Result<ClientReply, RequestError>),
     /// Tell the sender of a handoff whether the owner has the record.
-    HandedOff(C, Result<(), ReplicaError>),
+    HandedOff(C, Result<usize, ReplicaError>),
 }

@@ -347,7 +347,8 @@ impl Handoff {
 
 fn finish<C>(outcome: Result<(), ReplicaError>, step: &mut Step<'_, C>) {
     if let Some(client) = step.common.client.take() {
-        step.effects.push(Effect::HandedOff(client, outcome));
+        let bytes = outcome.map(|()| step.common.held);
+        step.effects.push(Effect::HandedOff(client, bytes));
     }
 }
 

@@ -5,6 +5,7 @@
 
 mod clock_key;
 mod clocks;
+mod collector;
 mod origins;
 mod slice_clock;
 mod tombstones;
@@ -12,6 +13,7 @@ mod watermark;
 
 pub use clock_key::ClockKey;
 pub use clocks::{ClockChange, Clocks};
+pub use collector::{Collector, GcRound};
 pub use origins::Closing;
 pub use slice_clock::SliceClock;
 pub(crate) use tombstones::is_forgettable;

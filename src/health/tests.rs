@@ -5,7 +5,7 @@ use crate::layout::{Phase, View};
 use crate::membership::MemberState;
 use crate::message::client::{
     ClockStatus, ClusterDescription, ClusterMember, ExtensionState, ExtensionStatus, PeerStatus,
-    RingDescription, StatusDescription, TransferDescription, TransferWait,
+    RebuildStatus, RingDescription, StatusDescription,
 };
 use crate::node::{NodeId, StoreId};
 use crate::store::DiskUsage;
@@ -205,15 +205,9 @@ fn a_change_that_waits_for_an_absent_node_is_one_cause() {
 #[test]
 fn an_owner_that_is_being_rebuilt_counts_for_no_read() {
     let mut world = World::of(3);
-    world.statuses[0].rebuild = Some(TransferDescription {
-        from: None,
-        slices: 3,
-        copied_slices: 0,
-        records: 0,
-        of_records: 0,
-        per_second: 0,
-        eta_ms: None,
-        waits_for: TransferWait::Turn,
+    world.statuses[0].rebuild = Some(RebuildStatus {
+        missing_slices: 1,
+        slices: 1,
     });
     assert_eq!(
         world.health().causes,

@@ -3,20 +3,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::HintCounts;
-use crate::background::rate::DeliveryRate;
+use crate::background::DeliveryRate;
 use crate::message::client::{HintsDescription, HintsForOwner};
 use crate::node::NodeId;
 use crate::time::{Moment, WallTime};
 
 /// The last count, and the deliveries since the start.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct HintLedger {
     counts: HintCounts,
     counted: Option<Moment>,
     deliveries: BTreeMap<NodeId, Deliveries>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Deliveries {
     since_start: u64,
     since_count: u64,
@@ -35,6 +35,11 @@ impl HintLedger {
     /// Whether there were any hints at the last count.
     pub fn has_hints(&self) -> bool {
         self.counts.bytes() > 0
+    }
+
+    /// The hints at the last count.
+    pub fn backlog(&self) -> u64 {
+        self.counts.owners().map(|(_, own)| own.hints).sum()
     }
 
     /// The owners that had any at the last count.

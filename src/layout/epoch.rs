@@ -8,7 +8,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::claim::Candidate;
 use super::paxos::Value;
-use super::{EpochRecord, Lineage, PreferenceList};
+use super::{EpochRecord, Lineage, Metadata, PreferenceList};
 use crate::bucket::Bucket;
 use crate::limits::EPOCHS_PER_LINEAGE;
 use crate::node::NodeId;
@@ -26,8 +26,8 @@ pub struct Member {
 
 impl fmt::Display for Turn {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { epoch, buckets } = self;
-        write!(out, "epoch {epoch} with {buckets} new buckets")
+        let Self { epoch, metadata } = self;
+        write!(out, "epoch {epoch}, metadata revision {metadata}")
     }
 }
 
@@ -50,20 +50,20 @@ pub struct Epoch {
     pub candidates: Vec<Candidate>,
     /// The last commits, this one included; none for the first epoch.
     pub history: Vec<EpochRecord>,
-    /// All buckets but the default one, in the order of their creation. None ever goes.
-    pub buckets: Vec<Bucket>,
+    /// The cluster's buckets and settings.
+    pub metadata: Metadata,
 }
 
-/// The place of a layout among all of its lineage. Nodes agree on one after the other: the next epoch, or the same one with
-/// a bucket more.
+/// The order of the layouts of a lineage. Each has its own Paxos instance, and has the next epoch or the next metadata
+/// revision.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 pub struct Turn {
     /// The number of the epoch.
     pub epoch: u64,
-    /// The buckets that were created.
-    pub buckets: u32,
+    /// The revision of the cluster metadata.
+    pub metadata: u32,
 }
 
 /// A node that has left the cluster.
@@ -84,7 +84,7 @@ impl Epoch {
         Self {
             number: 1,
             after: Turn::default(),
-            buckets: Vec::new(),
+            metadata: Metadata::default(),
             lineage: Lineage::default(),
             owners: owners.collect(),
             departed: Vec::new(),
@@ -98,8 +98,23 @@ impl Epoch {
     pub fn turn(&self) -> Turn {
         Turn {
             epoch: self.number,
-            buckets: u32::try_from(self.buckets.len()).unwrap_or(u32::MAX),
+            metadata: self.metadata.revision,
         }
+    }
+
+    /// The same epoch with the next revision of its metadata, in which entries may be added, changed and deleted.
+    #[must_use]
+    pub fn revised(&self, change: impl FnOnce(&mut Metadata)) -> Self {
+        let mut next = self.clone();
+        change(&mut next.metadata);
+        next.metadata.revision = self.metadata.revision.saturating_add(1);
+        next.after = self.turn();
+        next
+    }
+
+    /// The size of a majority of the members.
+    pub fn majority(&self) -> usize {
+        self.members.len() / 2 + 1
     }
 
     /// The number of the epoch after this one. A new lineage leaves out so many that its epochs are newer than any of

@@ -28,6 +28,7 @@ use crate::quorum::{Places, Zones};
 pub use epoch::{Epoch, FormerMember, Member, Turn};
 pub use history::{EpochRecord, MemberEvent};
 pub use lineage::Lineage;
+pub use metadata::Metadata;
 pub use placement::Placement;
 pub use view::{Phase, UnknownPhase, View};
 
@@ -298,5 +299,6 @@ fn first_of(list: &PreferenceList, n: u8) -> &[NodeId] {
 /// A layout shared by replicas and coordinators.
 pub type SharedLayout = Arc<Layout>;
 
+mod metadata;
 #[cfg(test)]
 mod tests;

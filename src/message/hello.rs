@@ -80,3 +80,15 @@ pub enum StoreState {
     /// It is new, and has no record.
     Empty,
 }
+
+impl StoreState {
+    /// The state for sums that were read since a moment at which the store was rebuilding or not: sums from before the
+    /// end of a rebuild may lack its last records.
+    #[must_use]
+    pub fn since(self, was_rebuilding: bool) -> Self {
+        match self {
+            Self::Complete if was_rebuilding => Self::Partial,
+            state => state,
+        }
+    }
+}

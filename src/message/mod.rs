@@ -24,7 +24,7 @@ use client::{
     GetBatch, Got, Hints, HintsDescription, LayoutCancel, LayoutCommit, LayoutHistory, LayoutPlan,
     LayoutStage, List, Listed, Locate, Located, Outcomes, PlannedLayout, Put, PutBatch, PutDone,
     Repair, RepairDescription, Ring, RingDescription, Status, StatusDescription, Tombstone,
-    TombstoneDescription, Transfers, TransfersDescription,
+    TombstoneDescription,
 };
 use clock::{ClockQuery, ClockReading};
 use hello::{Hello, Welcome};
@@ -43,6 +43,7 @@ use tree::{
     TreeRoots, TreeRootsRead,
 };
 
+use self::client::{Jobs, JobsChange, JobsDescription, MemberChange, RepairNow};
 use crate::layout::paxos::{Ballot, Promise, Refused};
 use crate::layout::{Epoch, EpochRecord, LayoutState};
 

@@ -169,8 +169,8 @@ pub struct HintPull {
     pub owner: NodeId,
     /// Hint after which to start, as the last reply named it; empty: the first.
     pub after: Bytes,
-    /// The most records that the owner takes at the same time.
-    pub at_once: u16,
+    /// The owner's answered and slow client requests since its start: deliveries yield to them.
+    pub requests: (u64, u64),
 }
 
 /// The outcome of a [`HintPull`].

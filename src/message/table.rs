@@ -7,6 +7,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::message::client::{Jobs, JobsChange, JobsDescription, MemberChange, RepairNow};
+
 /// Passes the rows of the table to another macro.
 macro_rules! with_messages {
     ($then:ident) => {
@@ -30,12 +32,15 @@ macro_rules! with_messages {
             40 Cluster => ClusterDescription: Client Cold Read;
             41 LayoutPlan => PlannedLayout: Client Cold Read;
             42 LayoutCommit => PlannedLayout: Client Cold Write;
-            43 LayoutStage => ClusterDescription: Client Cold Read;
+            43 LayoutStage => ClusterDescription: Client Cold Write;
             44 LayoutHistory => Vec<EpochRecord>: Client Cold Read;
-            45 Transfers => TransfersDescription: Client Cold Read;
+            45 Jobs => JobsDescription: Client Cold Read;
             46 Tombstone => TombstoneDescription: Client Cold Read;
             47 Founding => FoundingDescription: Client Cold Read;
             48 LayoutCancel => ClusterDescription: Client Cold Write;
+            49 RepairNow => RepairDescription: Client Cold Write;
+            50 MemberChange => ClusterDescription: Client Cold Write;
+            51 JobsChange => JobsDescription: Client Cold Write;
             64 ReplicaPut => ReplicaStored: Node Hot Write;
             65 ReplicaGet => ReplicaGot: Node Hot Read;
             66 Forward => Forwarded: Node Hot Write;
@@ -146,12 +151,12 @@ pub enum Path {
     Cold,
 }
 
-/// Effect of a message on records.
+/// Whether a message is a query or a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {
     /// Changes nothing.
     Read,
-    /// May change records: the outcome is unknown until a reply arrives.
+    /// May change records or the cluster: the outcome is unknown until a reply arrives.
     Write,
 }
 

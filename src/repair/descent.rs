@@ -140,6 +140,11 @@ impl Descent {
         self.unread
     }
 
+    /// Whether no node is left to compare.
+    pub fn is_done(&self) -> bool {
+        self.alone.is_empty() && self.differing.is_empty()
+    }
+
     /// Takes the next nodes, of leaves no more than `leaves_max`.
     pub fn next(&mut self, leaves_max: usize) -> Found {
         if let Some(leaf) = self.alone.pop() {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use super::numbered::{number, numbered};
 use super::{Descent, PullError};
+use crate::background::JobProgress;
 use crate::gc::{SliceClock, SliceClocks};
 use crate::layout::View;
 use crate::merkle::{Sum, TreeNode};
@@ -61,7 +62,7 @@ pub struct Exchange {
     /// The records of both nodes by slice.
     records: BTreeMap<SliceId, (u32, u32)>,
     /// The records of this node in all its slices.
-    own_records: u64,
+    own_records: BTreeMap<SliceId, u32>,
     stands_in: BTreeSet<SliceId>,
     knows_all: bool,
     source: (StoreState, View),
@@ -92,6 +93,14 @@ pub struct Exchanged {
     pub state: StoreState,
     /// The peer's view of the layout, from before it read its trees.
     pub view: View,
+}
+
+impl Exchanged {
+    /// Whether this node, under `view`, knew all slices that it shares with the peer. Under a newer layout it may own
+    /// more.
+    pub fn has_seen_all_slices(&self, view: View) -> bool {
+        self.knows_all && self.view <= view
+    }
 }
 
 impl Exchange {
@@ -141,10 +150,9 @@ impl Exchange {
             descent: Descent::new(&roots, &own, &theirs).with_records(most),
             records,
             own_records: sums
-                .values()
-                .flatten()
-                .map(|sum| u64::from(sum.records))
-                .sum(),
+                .iter()
+                .map(|(slice, sum)| (*slice, sum.map_or(0, |sum| sum.records)))
+                .collect(),
             clocks: of_peer.collect(),
             own: here
                 .map(|(slice, _, clock)| (slice, Arc::new(clock)))
@@ -155,12 +163,23 @@ impl Exchange {
         }
     }
 
-    /// Leaves out the slices that the peer takes over and still lacks a tenth of: this node would read its records only
-    /// to find that the peer has none of them. They count as incomplete. Returns their number.
-    pub fn defer_copies(&mut self, takes_over: impl Fn(SliceId) -> bool) -> u64 {
-        let is_behind = |&(own, theirs): &(u32, u32)| theirs < own - own / 10;
-        let defers = |slice| self.records.get(&slice).is_some_and(is_behind) && takes_over(slice);
-        self.descent.defer(defers)
+    /// Leaves to the rebalance the slices that this node gains (`here`) or the peer does (`there`), while the receiver
+    /// lacks a tenth of their records. They count as incomplete. Returns their number.
+    pub fn defer_transfers(
+        &mut self,
+        here: impl Fn(SliceId) -> bool,
+        there: impl Fn(SliceId) -> bool,
+    ) -> u64 {
+        let lacks = |has: u32, of: u32| has < of - of / 10;
+        self.descent.defer(|slice| {
+            let (own, theirs) = self.records.get(&slice).copied().unwrap_or_default();
+            lacks(own, theirs) && here(slice) || lacks(theirs, own) && there(slice)
+        })
+    }
+
+    /// Leaves out all other slices, which count as incomplete.
+    pub fn restrict_to(&mut self, slices: &BTreeSet<SliceId>) {
+        self.descent.defer(|slice| !slices.contains(&slice));
     }
 
     /// Takes the sums of children, as [`Descent::compare`] does. Fails if the peer may have lost a record since the
@@ -182,24 +201,18 @@ impl Exchange {
         self.clocks.get(&slice).cloned().unwrap_or_default()
     }
 
-    /// The numbers of records that this node and the peer had in a slice.
-    pub fn records(&self, slice: SliceId) -> (u64, u64) {
-        let (own, theirs) = self.records.get(&slice).copied().unwrap_or_default();
-        (own.into(), theirs.into())
-    }
-
-    /// The records that this node had, and those that it would have if all its slices were as full as the peer's.
-    /// `None` if they share no slice.
-    pub fn all_records(&self) -> Option<(u64, u64)> {
-        let theirs: u64 = self
-            .records
-            .values()
-            .map(|(_, theirs)| u64::from(*theirs))
-            .sum();
-        let all = theirs
-            .saturating_mul(self.own.len() as u64)
-            .checked_div(self.records.len() as u64)?;
-        Some((self.own_records, all))
+    /// The records that this node has of some slices, and those that it would have if all of them were as full as the
+    /// peer's. `None` if the peer has none of the slices.
+    pub fn progress(&self, slices: &BTreeSet<SliceId>) -> Option<JobProgress> {
+        let theirs = slices.iter().filter_map(|slice| self.records.get(slice));
+        let sum: u64 = theirs.clone().map(|(_, theirs)| u64::from(*theirs)).sum();
+        let own = slices
+            .iter()
+            .filter_map(|slice| self.own_records.get(slice));
+        Some(JobProgress {
+            done: own.copied().map(u64::from).sum(),
+            total: (sum * slices.len() as u64).checked_div(theirs.count() as u64)?,
+        })
     }
 
     /// The clock that this node had for a slice.
@@ -270,7 +283,10 @@ mod tests {
         let theirs = (0..).zip([10, 95, 10]).map(with).collect();
         let roots = TreeRootsRead::new(Default::default(), 7, vec![], theirs, vec![]);
         let mut exchange = Exchange::new(roots, (0..).zip([100; 3]).map(with).collect(), vec![]);
-        assert_eq!(exchange.defer_copies(|taken| taken != slice(2)), 1);
+        assert_eq!(
+            exchange.defer_transfers(|_| false, |taken| taken != slice(2)),
+            1
+        );
         let others = [slice(1), slice(2)];
         assert_eq!(
             exchange.descent.next(1),

@@ -9,8 +9,7 @@ use super::SetSums;
 use super::contents::{fingerprint, range};
 use super::known_records::KnownRecords;
 use crate::failpoints::{self, PlantedBug};
-use crate::gc::SliceClocks;
-use crate::gc::is_forgettable;
+use crate::gc::{SliceClocks, is_forgettable};
 use crate::limits::{COMPARED_BYTES_MAX, RANGE_BYTES_MAX};
 use crate::message::tree::{RecordsPull, RecordsPulled};
 use crate::store::{Range, RangeRead, StoredKey};
@@ -251,7 +250,7 @@ mod tests {
             .cloned()
             .map(|key| StoredKey::parse(key).unwrap());
         let leaf = |key: StoredKey| {
-            let leaf = super::super::node::leaf_of(key.hash(), BITS);
+            let leaf = crate::merkle::node::leaf_of(key.hash(), BITS);
             TreeNode::leaf(key.slice(), leaf)
         };
         let mut leaves: Vec<_> = keys.map(leaf).collect();

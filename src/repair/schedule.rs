@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::background::Delivered;
-use crate::message::client::{PeerComparisons, RepairChange, RepairDescription, SliceProof};
+use crate::message::client::{PeerComparisons, RepairDescription, SliceProof};
 use crate::node::NodeId;
 use crate::time::{Moment, WallTime};
 
@@ -23,7 +23,7 @@ pub struct Compared {
     pub failed: u64,
     /// Leaves whose records could not be read.
     pub unread: u64,
-    /// Slices that were left out, since the peer still copies them.
+    /// Slices that were left out, since one of the two nodes still receives them in a rebalance.
     pub deferred: u64,
 }
 
@@ -32,9 +32,7 @@ impl Compared {
     fn shortfall(&self) -> Option<String> {
         match (self.failed + self.unread, self.deferred) {
             (0, 0) => None,
-            (0, slices) => Some(format!(
-                "{slices} slices wait until the peer has copied them"
-            )),
+            (0, slices) => Some(format!("{slices} slices are still being rebalanced")),
             _ => Some(fault(self.failed, self.unread)),
         }
     }
@@ -55,7 +53,6 @@ pub struct Comparisons {
     peers: BTreeMap<NodeId, OfPeer>,
     /// The last peer.
     last: Option<NodeId>,
-    is_paused: bool,
     /// Comparisons that begin without a pause.
     at_once: usize,
 }
@@ -79,7 +76,7 @@ impl Comparisons {
             round,
             peers: peers.map(|peer| (peer, OfPeer::default())).collect(),
             last: None,
-            is_paused: false,
+
             at_once: 0,
         }
     }
@@ -94,21 +91,17 @@ impl Comparisons {
             .collect();
     }
 
-    /// Pauses them, resumes them, or lets one with each peer begin at once, paused or not.
-    pub fn change(&mut self, change: RepairChange) {
-        match change {
-            RepairChange::Pause => self.is_paused = true,
-            RepairChange::Resume => self.is_paused = false,
-            RepairChange::Now => self.at_once = self.peers.len(),
-        }
+    /// Lets one exchange with each peer begin without the interval.
+    pub fn hurry(&mut self) {
+        self.at_once = self.peers.len();
     }
 
-    /// The time until the next one begins; `None` if they are paused.
-    pub fn wait(&self) -> Option<Duration> {
-        match self.at_once {
-            0 if self.is_paused => None,
-            0 => Some(self.round),
-            _ => Some(Duration::ZERO),
+    /// The time until the next exchange begins.
+    pub fn wait(&self) -> Duration {
+        if self.at_once == 0 {
+            self.round
+        } else {
+            Duration::ZERO
         }
     }
 
@@ -167,7 +160,7 @@ impl Comparisons {
         };
         RepairDescription {
             node: self.node,
-            is_paused: self.is_paused,
+            is_paused: false,
             is_new: missing_slices.is_some(),
             missing_slices: missing_slices.unwrap_or(0),
             slices,
@@ -225,19 +218,15 @@ mod tests {
     }
 
     #[test]
-    fn a_pause_ends_with_a_resume_and_one_with_each_peer_may_begin_in_it() {
+    fn one_exchange_with_each_peer_can_begin_at_once() {
         let mut comparisons = Comparisons::new(NodeId(1), ROUND, [2, 3].map(NodeId));
-        assert_eq!(comparisons.wait(), Some(ROUND));
-        comparisons.change(RepairChange::Pause);
-        assert_eq!(comparisons.wait(), None);
-        comparisons.change(RepairChange::Now);
+        assert_eq!(comparisons.wait(), ROUND);
+        comparisons.hurry();
         for _ in 0..2 {
-            assert_eq!(comparisons.wait(), Some(Duration::ZERO));
+            assert_eq!(comparisons.wait(), Duration::ZERO);
             comparisons.next_peer();
         }
-        assert_eq!(comparisons.wait(), None);
-        comparisons.change(RepairChange::Resume);
-        assert_eq!(comparisons.wait(), Some(ROUND));
+        assert_eq!(comparisons.wait(), ROUND);
     }
 
     #[test]

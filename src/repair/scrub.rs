@@ -22,9 +22,6 @@ pub struct Scrub {
     after: Bytes,
     /// Whether a range could not be read: the next ones end with their partition.
     is_careful: bool,
-    /// The requests of clients until the last range.
-    requests: Foreground,
-    has_clients: bool,
 }
 
 /// What a range has shown.
@@ -86,13 +83,8 @@ impl Scrub {
         }
     }
 
-    /// Takes the requests of clients so far. The next range is short if there were new ones.
-    pub fn observe(&mut self, requests: Foreground) {
-        self.has_clients = std::mem::replace(&mut self.requests, requests) != requests;
-    }
-
     /// The next range to read.
-    pub fn range(&self) -> Range {
+    pub fn range(&self, is_under_load: bool) -> Range {
         let next = self.partition().checked_add(1).filter(|_| self.is_careful);
         let end = Bytes::from_static(&[u8::MAX; 4]);
         Range {
@@ -100,9 +92,10 @@ impl Scrub {
             from: successor(&self.after),
             until: next.map_or(end, |next| Bytes::copy_from_slice(&next.to_be_bytes())),
             entries_max: usize::MAX,
-            bytes_max: match self.has_clients {
-                true => SHORT_RANGE_BYTES,
-                false => RANGE_BYTES_MAX,
+            bytes_max: if is_under_load {
+                SHORT_RANGE_BYTES
+            } else {
+                RANGE_BYTES_MAX
             },
         }
     }
@@ -197,13 +190,17 @@ mod tests {
         );
         assert_eq!(scrubbed.corrupt, keys[2..3]);
         assert_eq!(scrubbed.awaited, BTreeSet::from([Origin(1)]));
-        assert!(scrub.range().from > *keys[3].as_bytes(), "it goes on");
+        assert!(scrub.range(false).from > *keys[3].as_bytes(), "it goes on");
         let nothing = RangeRead {
             entries: Vec::new(),
             whole: true,
         };
         scrub.read(&nothing, &forgettable);
-        assert_eq!(scrub.range(), Scrub::default().range(), "it begins again");
+        assert_eq!(
+            scrub.range(false),
+            Scrub::default().range(false),
+            "it begins again"
+        );
     }
 
     #[test]
@@ -211,39 +208,35 @@ mod tests {
         let (mut scrub, forgettable) = (Scrub::default(), SliceClocks::new());
         let [first, second] = [0, 1].map(|partition| key(partition, b"").as_bytes().clone());
         assert_eq!(scrub.failed(), None);
-        assert!(scrub.range().until <= second, "one by one");
+        assert!(scrub.range(false).until <= second, "one by one");
         let nothing = RangeRead {
             entries: Vec::new(),
             whole: true,
         };
         assert!(!scrub.read(&nothing, &forgettable).is_last);
-        assert!(scrub.range().from > first && scrub.range().from <= second);
+        assert!(scrub.range(false).from > first && scrub.range(false).from <= second);
         assert_eq!(scrub.failed(), Some(1));
-        assert!(scrub.range().from > second);
+        assert!(scrub.range(false).from > second);
         scrub.after = key(u16::MAX, b"a").as_bytes().clone();
         assert!(scrub.read(&nothing, &forgettable).is_last);
-        assert_eq!(scrub.range(), Scrub::default().range());
+        assert_eq!(scrub.range(false), Scrub::default().range(false));
     }
 
     #[test]
     fn the_pass_after_one_from_a_partition_begins_with_the_first_key() {
         let mut scrub = Scrub::from_partition(7);
-        assert!(scrub.range().from.starts_with(&[0, 7]));
+        assert!(scrub.range(false).from.starts_with(&[0, 7]));
         let rest = RangeRead {
             entries: Vec::new(),
             whole: true,
         };
         assert!(scrub.read(&rest, &SliceClocks::new()).is_last);
-        assert_eq!(scrub.range().from, Scrub::default().range().from);
+        assert_eq!(scrub.range(false).from, Scrub::default().range(false).from);
     }
 
     #[test]
-    fn ranges_are_short_only_while_requests_come() {
-        let mut scrub = Scrub::default();
-        let bytes = [0, 1, 1].map(|answered| {
-            scrub.observe(Foreground { answered, slow: 0 });
-            scrub.range().bytes_max
-        });
-        assert_eq!(bytes, [RANGE_BYTES_MAX, SHORT_RANGE_BYTES, RANGE_BYTES_MAX]);
+    fn ranges_are_short_only_under_client_load() {
+        let bytes = [false, true].map(|load| Scrub::default().range(load).bytes_max);
+        assert_eq!(bytes, [RANGE_BYTES_MAX, SHORT_RANGE_BYTES]);
     }
 }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use crate::background::JobSettings;
 use crate::bucket::Bucket;
 use crate::key::{BucketId, KeyHash, PartitionId, shard_of};
 use crate::layout::{Layout, Phase, Placement, SharedLayout};
@@ -53,11 +54,11 @@ impl Ring {
     /// Another layout with its buckets. Those that only the layout before has go: the lineage of the new one may have others.
     #[must_use]
     pub fn with_layout(&self, layout: Layout) -> Self {
-        let before = &self.layout.state().epoch.buckets;
+        let before = &self.layout.state().epoch.metadata.buckets;
         let is_kept = |own: &&Arc<Bucket>| before.iter().all(|bucket| bucket.id != own.id);
         let kept = self.buckets().filter(is_kept);
         let kept: Vec<_> = kept.map(|bucket| Bucket::clone(bucket)).collect();
-        let buckets = layout.state().epoch.buckets.clone();
+        let buckets = layout.state().epoch.metadata.buckets.clone();
         Self::new(Arc::new(layout), kept.into_iter().chain(buckets))
     }
 
@@ -70,6 +71,11 @@ impl Ring {
     /// The layout.
     pub fn layout(&self) -> &SharedLayout {
         &self.layout
+    }
+
+    /// The pauses and rate limits of background jobs.
+    pub fn job_settings(&self) -> &JobSettings {
+        &self.layout.state().epoch.metadata.jobs
     }
 
     /// Every bucket by name.

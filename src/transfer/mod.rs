@@ -1,13 +1,13 @@
 //! Transfers of slices between nodes: rebalancing, the rebuild of a lost store, and cleanup (`docs/REBALANCING.md`).
 
+mod cleanup;
 mod completeness;
-mod progress;
 mod rebalance;
 mod rebuild;
 mod store_state;
 
+pub use cleanup::Cleanup;
 pub use completeness::Completeness;
-pub use progress::Transfer;
 pub use rebalance::Takeover;
 pub use rebuild::{Rebuild, SliceState};
 pub use store_state::{StoreAge, StoreMark};

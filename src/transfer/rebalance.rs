@@ -6,11 +6,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::progress::Transfer;
 use crate::cluster::Move;
 use crate::layout::{Phase, View};
 use crate::membership::MemberList;
-use crate::message::client::{TransferDescription, TransferWait};
 use crate::message::hello::StoreState;
 use crate::node::NodeId;
 use crate::repair::{Exchange, Exchanged};
@@ -26,38 +24,18 @@ pub struct Takeover {
     merged: BTreeMap<SliceId, BTreeMap<NodeId, bool>>,
     /// The peers whose records were asked for, with or without success.
     asked: BTreeSet<NodeId>,
-    /// The copy in progress.
-    pub transfer: Transfer,
 }
 
 impl Takeover {
-    /// Notes that an exchange has begun: if the peer is an old owner of slices that this node takes over, it copies them.
-    pub fn begin(&mut self, (node, peer): (NodeId, NodeId), exchange: &Exchange, ring: &Ring) {
-        let moves = gained(ring, node).filter(|moved| moved.from.contains(&peer));
-        let records = moves.map(|moved| exchange.records(moved.slice));
-        let sum = records.reduce(|sum, own| (sum.0 + own.0, sum.1 + own.1));
-        if let Some((here, there)) = sum {
-            self.transfer.begin(peer, here, there);
-        }
+    /// The slices that a node gains in the open change.
+    pub fn slices(ring: &Ring, node: NodeId) -> BTreeSet<SliceId> {
+        gained(ring, node).map(|moved| moved.slice).collect()
     }
 
-    /// What a node copies at this time; nothing if it has all.
-    pub fn describe(
-        &self,
-        ring: &Ring,
-        list: &MemberList,
-        (node, now): (NodeId, Moment),
-    ) -> Option<TransferDescription> {
-        let missing = self.missing(ring, list, node);
-        let moves: Vec<Move> = gained(ring, node).collect();
-        let old_owners = moves.iter().flat_map(|moved| moved.from.clone());
-        let old_owners: Vec<NodeId> = old_owners.filter(|node| !list.is_lost(*node)).collect();
-        let slices = (missing, moves.len());
-        let mut transfer = self.transfer.describe(slices, &old_owners, now);
-        if ring.layout().view().phase < Phase::Copying {
-            transfer.waits_for = TransferWait::Phase;
-        }
-        (missing > 0).then_some(transfer)
+    /// The old owners of these slices that are not force-removed.
+    pub fn sources(ring: &Ring, list: &MemberList, node: NodeId) -> BTreeSet<NodeId> {
+        let sources = gained(ring, node).flat_map(|moved| moved.from);
+        sources.filter(|source| !list.is_lost(*source)).collect()
     }
 
     /// Takes an exchange with a peer.
@@ -133,6 +111,7 @@ fn gained(ring: &Ring, node: NodeId) -> impl Iterator<Item = Move> {
 
 #[cfg(test)]
 mod tests {
+    use crate::layout::Metadata;
     use std::collections::BTreeSet;
     use std::sync::Arc;
 
@@ -158,7 +137,7 @@ mod tests {
         let epoch = Epoch {
             number: 2,
             after: Turn::default(),
-            buckets: Vec::new(),
+            metadata: Metadata::default(),
             lineage: Lineage::default(),
             members: (1..=4).map(member).collect(),
             owners: vec![[4, 2, 3].map(NodeId).to_vec()],
@@ -233,24 +212,16 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_is_described_until_it_is_complete() {
+    fn each_old_owner_is_asked_once() {
         let (mut takeover, ring, list) = (Takeover::default(), ring(), MemberList::default());
-        let describe = |takeover: &Takeover, node| {
-            takeover.describe(&ring, &list, (NodeId(node), Moment::default()))
-        };
-        let described = describe(&takeover, 4).map(|own| (own.slices, own.waits_for));
-        assert_eq!(described, Some((1, TransferWait::Turn)));
-        assert_eq!(describe(&takeover, 2), None, "it takes nothing over");
         for peer in [1, 3].map(NodeId) {
             let whole = exchanged(Phase::Copying, StoreState::Complete, true);
             takeover.exchanged(peer, ring.layout().view(), &whole);
         }
-        assert!(
-            describe(&takeover, 4).is_some(),
-            "2 may have a write with w = 1"
-        );
+        let missing = takeover.missing(&ring, &list, NodeId(4));
+        assert_eq!(missing, 1, "2 may have a write with w = 1");
         takeover.failed(NodeId(2), ring.layout().view());
-        assert_eq!(describe(&takeover, 4), None);
+        assert_eq!(takeover.missing(&ring, &list, NodeId(4)), 0);
     }
 
     #[test]

@@ -9,20 +9,15 @@ use futures::StreamExt;
 
 use crate::cluster::with_nodes;
 
-const KINDS: [&str; 12] = [
-    "ring",
-    "range reader",
-    "hint store",
-    "anti-entropy",
-    "scrub",
-    "bucket sync",
-    "gossip",
-    "clock watch",
-    "change watch",
-    "replica",
-    "coordinator",
-    "link",
-];
+/// The actors in the drawing of `actors/lib.rs`, apart from the two headings.
+fn drawn() -> Vec<&'static str> {
+    let lines = include_str!("../../actors/lib.rs").lines();
+    let entries = lines.filter_map(|line| Some(line.split_once("── ")?.1));
+    let names = entries.filter_map(|entry| entry.split("  ").next()?.split(" ×").next());
+    names
+        .filter(|name| !["extension", "shard"].contains(name))
+        .collect()
+}
 
 #[test]
 fn a_replica_that_panics_starts_again_with_all_that_was_acknowledged() {
@@ -56,7 +51,7 @@ fn a_replica_that_panics_starts_again_with_all_that_was_acknowledged() {
 fn whichever_actor_panics_the_node_goes_on() {
     with_nodes(3, |cluster| async move {
         let client = cluster.client(&[0]).await;
-        for (turn, name) in KINDS.into_iter().enumerate() {
+        for (turn, name) in drawn().into_iter().enumerate() {
             cluster.panic(0, name).await;
             let bucket = format!("bucket-{turn}");
             create(&client, &bucket).await;
@@ -66,7 +61,11 @@ fn whichever_actor_panics_the_node_goes_on() {
         }
         let failpoints = cluster.nodes[0].supervision.failpoints();
         let kinds: BTreeSet<_> = failpoints.actors().into_iter().collect();
-        assert_eq!(kinds, BTreeSet::from(KINDS), "no kind was left out");
+        assert_eq!(
+            kinds,
+            BTreeSet::from_iter(drawn()),
+            "left: running, right: drawn"
+        );
     });
 }
 

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::time::{Duration, Instant};
 
-use cartwheel::message::client::{RepairChange, RepairDescription};
+use cartwheel::message::client::RepairDescription;
 use cartwheel_client::Bucket;
 use futures::stream::{self, StreamExt};
 use rand::rngs::StdRng;
@@ -217,7 +217,7 @@ impl Run {
             let asked = Instant::now();
             loop {
                 // Again and again: a peer that still delivers hints is left out.
-                let described = client.repair(Some(RepairChange::Now)).await.unwrap();
+                let described = client.repair_now().await.unwrap();
                 if is_complete(&described, asked.elapsed()) {
                     break;
                 }

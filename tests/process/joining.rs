@@ -19,7 +19,7 @@ const NEW: NodeId = NodeId(4);
 async fn until(client: &Client, is_so: impl Fn(&ClusterDescription) -> bool) {
     let began = Instant::now();
     loop {
-        let described = client.cluster(None).await.unwrap();
+        let described = client.cluster().await.unwrap();
         if is_so(&described) {
             return;
         }
@@ -107,11 +107,6 @@ async fn a_new_node_takes_the_place_of_an_old_one_while_clients_write() {
         "{plan}"
     );
     operate(&cluster, &["commit", "--wait"]).await;
-    let transfers = operate(&cluster, &["transfers"]).await;
-    assert!(
-        transfers.contains("epoch 2, no change under way"),
-        "{transfers}"
-    );
     let history = operate(&cluster, &["history"]).await;
     assert!(history.contains("node-4 joined, node-1 left"), "{history}");
     let members = operate(&cluster, &["status"]).await;

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use cartwheel::message::client::{RepairChange, RepairDescription};
+use cartwheel::message::client::RepairDescription;
 
 use crate::cluster::{Cluster, directory};
 use crate::command::run;
@@ -100,8 +100,8 @@ pub async fn marked(cluster: &Cluster) {
     let began = Instant::now();
     for node in 1..=3 {
         let client = cluster.client_of(node).await;
-        client.repair(Some(RepairChange::Now)).await.unwrap();
-        while !is_complete(&client.repair(None).await.unwrap()) {
+        client.repair_now().await.unwrap();
+        while !is_complete(&client.repair().await.unwrap()) {
             assert!(began.elapsed() < REBUILD, "node {node} is incomplete");
             tokio::time::sleep(Duration::from_millis(100)).await;
         }

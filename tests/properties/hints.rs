@@ -214,7 +214,7 @@ fn a_hint_is_removed_once_its_owner_has_synced_the_record() {
     assert_eq!(**delivered_to, delivery(coordination.owners[2], delivered));
     assert_eq!(commands[0].durability, Durability::Synced);
     coordination.local(id, Stored(Ok(())));
-    let [Effect::HandedOff((), Ok(()))] = coordination.effects[..] else {
+    let [Effect::HandedOff((), Ok(_))] = coordination.effects[..] else {
         panic!("{:?}", coordination.effects)
     };
     assert_eq!(coordination.machine.operations(), 0);

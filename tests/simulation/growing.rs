@@ -25,8 +25,8 @@ async fn join(
     let [first, last] = nodes.map(NodeId);
     let (node, state) = (first, MemberState::Active);
     let client = cluster.client_of([1], 0).await;
-    let change = Some(MemberChange { node, state });
-    client.unrecorded().cluster(change).await?;
+    let change = MemberChange { node, state };
+    client.unrecorded().change_member(change).await?;
     Ok(change_member(cluster, last, state).await)
 }
 

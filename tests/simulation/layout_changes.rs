@@ -75,7 +75,7 @@ fn a_replaced_disk_catches_up_with_the_layout_though_a_former_member_is_off() {
             cluster.until(secs(80)).await;
             for node in 1..=4 {
                 let client = cluster.client_of([node], 0).await;
-                let view = client.unrecorded().cluster(None).await?.view;
+                let view = client.unrecorded().cluster().await?.view;
                 if view.epoch != 2 {
                     cluster.fail(format!("node {node} is still at {view:?}"));
                 }
@@ -210,7 +210,7 @@ fn members_stay_what_operators_have_made_them_when_all_nodes_restart() {
             change_member(&cluster, NodeId(1), MemberState::Leaving).await;
             cluster.until(secs(40)).await;
             let client = cluster.client_of([3], 8).await;
-            let members = client.unrecorded().cluster(None).await?.members;
+            let members = client.unrecorded().cluster().await?.members;
             for member in members {
                 let is_leaving = member.state == MemberState::Leaving;
                 if is_leaving != (member.node == NodeId(1)) {

@@ -180,7 +180,7 @@ fn a_node_that_leaves_may_be_stopped_once_it_has_handed_its_data_on() {
                 client.bucket().put(format!("cart-{cart}"), "milk").await?;
             }
             let has_data = async || {
-                let known = client.unrecorded().cluster(None).await?;
+                let known = client.unrecorded().cluster().await?;
                 let mut members = known.members.iter();
                 let leaving = members.find(|member| member.node == NodeId(5));
                 Ok::<_, cartwheel_client::Error>(leaving.is_none_or(|member| member.has_data))

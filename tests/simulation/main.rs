@@ -15,6 +15,7 @@ mod frozen_peers;
 mod growing;
 mod hints;
 mod invariants;
+mod jobs;
 mod joining;
 mod layout_changes;
 mod leaving;

@@ -39,7 +39,7 @@ async fn join_beside_reads(cluster: &Cluster) -> Result<Duration, Box<dyn std::e
     let reads = async {
         loop {
             client.bucket("files").get("0").await?;
-            if client.cluster(None).await?.view.phase == Phase::Copying {
+            if client.cluster().await?.view.phase == Phase::Copying {
                 copying.push(cluster.now());
             }
         }

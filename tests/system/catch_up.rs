@@ -103,7 +103,7 @@ async fn linked() -> Outcome {
 async fn counts() -> Outcome<[u64; 3]> {
     let (bytes, mut received, mut compared) = (peer_bytes()?, 0, 0);
     for node in 1..=3 {
-        for peer in client_of(node).await?.repair(None).await?.peers {
+        for peer in client_of(node).await?.repair().await?.peers {
             received += peer.received;
             compared += peer.compared;
         }

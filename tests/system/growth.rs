@@ -6,7 +6,7 @@
 use std::time::{Duration, Instant};
 
 use cartwheel::layout::{Phase, View};
-use cartwheel_client::{Client, RepairChange, RingDescription};
+use cartwheel_client::{Client, JobChange, RingDescription};
 use clap::Args;
 
 use crate::cluster::{Cluster, Place, serves};
@@ -15,7 +15,7 @@ use crate::growth_figures::Cost;
 use crate::load::{Figures, Load};
 use crate::network::peer_bytes;
 use crate::operator::Change::{self, Join, Leave};
-use crate::operator::{commit, commit_until, only, repair, settle};
+use crate::operator::{commit, commit_until, only, rebalance, settle};
 use crate::outcome::{Outcome, ensure};
 
 const STEPS: [[Change; 2]; 3] = [[Join(2), Join(3)], [Join(4), Join(5)], [Leave(1), Leave(2)]];
@@ -171,13 +171,13 @@ async fn begin(cluster: &Cluster, epoch: u64, changes: &[Change]) -> Outcome {
             serves(node).await?;
         }
     }
-    repair(cluster, RepairChange::Pause).await?;
+    rebalance(cluster, JobChange::Pause).await?;
     let phase = Phase::Copying;
     commit_until(cluster, View { epoch, phase }, changes).await
 }
 
 async fn finish(cluster: &Cluster, epoch: u64) -> Outcome {
-    repair(cluster, RepairChange::Resume).await?;
+    rebalance(cluster, JobChange::Resume).await?;
     commit(cluster, epoch, &[]).await
 }
 

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use cartwheel::layout::{Phase, View};
 use cartwheel::membership::MemberState;
 use cartwheel::message::client::{MemberChange, StagedChange};
-use cartwheel_client::{Client, NodeId, RepairChange, ScrubCounters};
+use cartwheel_client::{Client, JobChange, JobKind, NodeId, ScrubCounters};
 use rand::seq::IndexedRandom;
 
 use crate::cluster::{Cluster, client_of};
@@ -27,10 +27,10 @@ pub enum Change {
 impl Change {
     async fn stage(self, client: &Client) -> Outcome {
         let member = |node, state| {
-            client.cluster(Some(MemberChange {
+            client.change_member(MemberChange {
                 node: NodeId(node),
                 state,
-            }))
+            })
         };
         let staged = match self {
             Self::Join(node) => return Ok(member(node, MemberState::Active).await.map(drop)?),
@@ -68,7 +68,7 @@ pub async fn commit_until(cluster: &Cluster, wanted: View, changes: &[Change]) -
             .choose(&mut rand::rng())
             .ok_or("no node runs")?;
         let client = client_of(node).await?;
-        let view = client.cluster(None).await?.view;
+        let view = client.cluster().await?.view;
         if view.epoch + 1 == wanted.epoch {
             for change in changes {
                 change.stage(&client).await?;
@@ -84,7 +84,7 @@ pub async fn commit_until(cluster: &Cluster, wanted: View, changes: &[Change]) -
 pub async fn settle(cluster: &Cluster, epoch: u64) -> Outcome {
     until(async || {
         for node in cluster.nodes() {
-            let known = client_of(node).await?.cluster(None).await?;
+            let known = client_of(node).await?.cluster().await?;
             let is_settled = (known.view.epoch, known.view.phase) == (epoch, Phase::Settled);
             let drains = known
                 .members
@@ -111,22 +111,26 @@ pub async fn only(cluster: &Cluster, nodes: &[u64]) -> Outcome {
     .await
 }
 
-/// Changes the comparisons of all nodes, and with them their copies.
-pub async fn repair(cluster: &Cluster, change: RepairChange) -> Outcome {
-    for node in cluster.nodes() {
-        client_of(node).await?.repair(Some(change)).await?;
-    }
+/// Pauses or resumes the rebalance on all nodes.
+pub async fn rebalance(cluster: &Cluster, change: JobChange) -> Outcome {
+    let node = cluster.nodes().into_iter().next().ok_or("no node runs")?;
+    client_of(node)
+        .await?
+        .change_jobs(JobKind::Rebalance, change)
+        .await?;
     Ok(())
 }
 
 /// Lets each node compare itself with all others, and waits until all owners are proven equal.
 pub async fn prove_equal(cluster: &Cluster) -> Outcome {
     let began = Instant::now();
-    repair(cluster, RepairChange::Now).await?;
+    for node in cluster.nodes() {
+        client_of(node).await?.repair_now().await?;
+    }
     for node in cluster.nodes() {
         until(async || {
             let waited = began.elapsed();
-            let repair = client_of(node).await?.repair(None).await?;
+            let repair = client_of(node).await?.repair().await?;
             let mut ages = repair
                 .slices
                 .iter()

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use cartwheel::layout::{Phase, View};
+use cartwheel::layout::{MemberEvent, Phase, View};
 use cartwheel::message::client::ClusterDescription;
 use cartwheel::node::NodeId;
 use cartwheel_client::Client;
@@ -11,7 +11,6 @@ use crate::connection::patiently;
 use crate::failure::Failure;
 use crate::failure_kind::FailureKind;
 use crate::output;
-use cartwheel::layout::MemberEvent;
 
 /// The time between two looks at a change that is waited for.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
@@ -24,7 +23,7 @@ pub async fn settled(client: &Client, epoch: u64) -> Result<(), Failure> {
     let phase = Phase::Settled;
     let (end, mut shown, mut since) = (View { epoch, phase }, None, Instant::now());
     loop {
-        let cluster = patiently(async || Ok(client.cluster(None).await?)).await?;
+        let cluster = patiently(async || Ok(client.cluster().await?)).await?;
         if has_ended(&cluster, end) {
             output::note(&progress(&cluster));
             return check_not_cancelled(client, epoch).await;

@@ -156,7 +156,7 @@ impl RunningCluster {
 
 /// Moves the data of a node to the others, if it has any.
 async fn empty(client: &Client, node: NodeId, format: Option<Format>) -> Result<(), Failure> {
-    let cluster = client.cluster(None).await?;
+    let cluster = client.cluster().await?;
     let member = cluster.members.iter().find(|member| member.node == node);
     let Some(member) = member.filter(|member| member.state != MemberState::Removed) else {
         return Ok(());
@@ -179,7 +179,7 @@ async fn empty(client: &Client, node: NodeId, format: Option<Format>) -> Result<
 
 /// Whether a node lists another one. One that does not reply is not waited for.
 async fn lists(client: &Client, new: NodeId) -> bool {
-    let described = client.cluster(None).await;
+    let described = client.cluster().await;
     described.map_or(true, |cluster| {
         cluster.members.iter().any(|member| member.node == new)
     })

@@ -96,7 +96,7 @@ async fn members(plan: &Plan, nodes: &[NodeProcess]) -> Result<Vec<ClusterMember
     let endpoints = nodes.iter().map(|process| &process.node.client);
     let client = Client::builder().endpoints(endpoints);
     let client = client.cluster(plan.cluster()).build().await?;
-    Ok(client.cluster(None).await?.members)
+    Ok(client.cluster().await?.members)
 }
 
 /// The next node that ends.

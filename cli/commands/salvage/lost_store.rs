@@ -51,7 +51,7 @@ impl<'a> LostStore<'a> {
         let key = Bytes::from_static(LayoutState::KEY);
         for (_, layout) in self.scan(Family::Meta, &key, &successor(&key))? {
             let layout = LayoutState::parse(&layout).map_err(|cause| refused(self.path, cause))?;
-            buckets.extend(layout.epoch.buckets);
+            buckets.extend(layout.epoch.metadata.buckets);
         }
         Ok(buckets)
     }

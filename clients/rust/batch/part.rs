@@ -196,7 +196,7 @@ async fn ask_once<I: Item>(
 ) -> Result<(Outcomes<I::Done>, Route), Error> {
     let asked = items.len();
     let batch = I::batch(items);
-    let outcomes = exchange.ask_with_route(&batch, I::EFFECT, &[], repeated, time);
+    let outcomes = exchange.ask_with_route(&batch, &[], repeated, time);
     let (outcomes, route) = outcomes.await?;
     let answered = outcomes.items.len();
     if answered != asked {

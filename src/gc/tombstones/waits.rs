@@ -75,7 +75,8 @@ impl Forgetting {
             .collect()
     }
 
-    fn step_waits(&self, now: Moment) -> Vec<TombstoneWait> {
+    /// What the current round waits for.
+    pub fn step_waits(&self, now: Moment) -> Vec<TombstoneWait> {
         let peers = match &self.step {
             Step::Aging(until) if now < *until => {
                 let left_ms = until.since(now).as_millis() as u64;

@@ -7,12 +7,9 @@ use crate::membership::MemberState;
 use crate::node::NodeId;
 use crate::store::DiskUsage;
 
-/// Requests the members and the layout, after a change of a member if there is one.
+/// Requests the members, and the progress of a layout change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Cluster {
-    /// The change. It counts from the next layout on.
-    pub change: Option<MemberChange>,
-}
+pub struct Cluster;
 
 /// A change of one member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,8 +1,8 @@
 //! Possible errors of each kind of request.
 
 use super::{
-    BucketCreate, Cluster, Delete, DeleteBatch, Get, GetBatch, LayoutCancel, LayoutCommit,
-    LayoutPlan, LayoutStage, List, Locate, Put, PutBatch, RequestError, Tombstone,
+    BucketCreate, Delete, DeleteBatch, Get, GetBatch, JobsChange, LayoutCancel, LayoutCommit,
+    LayoutPlan, LayoutStage, List, Locate, MemberChange, Put, PutBatch, RequestError, Tombstone,
 };
 use crate::message::hello::Hello;
 use crate::message::{Kind, Message};
@@ -26,9 +26,11 @@ impl RequestError {
             Self::KeyLength { .. } => names_a_key(kind),
             Self::BadQuorum { .. } | Self::BadContext(_) => kind == Get::KIND || writes(kind),
             Self::QuorumUnreachable { .. } => {
-                kind == Get::KIND || writes(kind) || kind == BucketCreate::KIND
+                writes(kind) || matches!(kind, Get::KIND | BucketCreate::KIND | JobsChange::KIND)
             }
-            Self::OwnersDown { .. } => names_a_key(kind) || kind == List::KIND,
+            Self::OwnersDown { .. } => {
+                names_a_key(kind) || matches!(kind, List::KIND | JobsChange::KIND)
+            }
             Self::RecordTooLarge { .. } | Self::NotCaughtUp { .. } => kind == Get::KIND,
             Self::ContextRequired
             | Self::ClockOff { .. }
@@ -41,6 +43,7 @@ impl RequestError {
                     || matches!(
                         kind,
                         BucketCreate::KIND
+                            | JobsChange::KIND
                             | LayoutCommit::KIND
                             | LayoutCancel::KIND
                             | Tombstone::KIND
@@ -50,7 +53,8 @@ impl RequestError {
                 matches!(
                     kind,
                     BucketCreate::KIND
-                        | Cluster::KIND
+                        | JobsChange::KIND
+                        | MemberChange::KIND
                         | LayoutPlan::KIND
                         | LayoutCommit::KIND
                         | LayoutStage::KIND

@@ -9,13 +9,13 @@ mod error;
 mod explain;
 mod founding;
 mod hints;
+mod jobs;
 mod list;
 mod repair;
 mod reply;
 mod retry;
 mod status;
 mod tombstone;
-mod transfers;
 
 pub use bucket::{BucketCreate, BucketDescription, BucketList};
 pub use cluster::{
@@ -31,12 +31,13 @@ pub use error::RequestError;
 pub use explain::{Explain, ExplainEvent, ExplainStep};
 pub use founding::{Founding, FoundingDescription};
 pub use hints::{Hints, HintsDescription, HintsForOwner};
+pub use jobs::{JobChange, JobDescription, JobKind, JobState, Jobs, JobsChange, JobsDescription};
 pub use list::{List, Listed};
-pub use repair::{PeerComparisons, Repair, RepairChange, RepairDescription, SliceProof};
+pub use repair::{PeerComparisons, Repair, RepairDescription, RepairNow, SliceProof};
 pub use reply::ClientReply;
+pub use status::RebuildStatus;
 pub use status::{
     ClockStatus, ExtensionState, ExtensionStatus, Locate, Located, MemberDescription, PeerStatus,
     Ring, RingDescription, ShardStatus, Status, StatusDescription,
 };
 pub use tombstone::{Tombstone, TombstoneDescription, TombstoneWait};
-pub use transfers::{TransferDescription, TransferWait, Transfers, TransfersDescription};

@@ -4,30 +4,20 @@ use serde::{Deserialize, Serialize};
 
 use crate::node::NodeId;
 
-/// Requests the comparisons of a node, after a change if there is one.
+/// Requests the state of a node's anti-entropy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Repair {
-    /// The change.
-    pub change: Option<RepairChange>,
-}
+pub struct Repair;
 
-/// A change of the comparisons.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum RepairChange {
-    /// None begins until they are resumed, or the node restarts.
-    Pause,
-    /// They go on.
-    Resume,
-    /// One with each peer begins without a pause.
-    Now,
-}
+/// Starts one exchange with each peer, without the interval between them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RepairNow;
 
 /// The comparisons of a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RepairDescription {
     /// The node.
     pub node: NodeId,
-    /// Whether they are paused.
+    /// Whether the job `repair` is paused.
     pub is_paused: bool,
     /// Whether the store is new and has no mark yet. Until then a slice may be missing again when another owner connects.
     pub is_new: bool,

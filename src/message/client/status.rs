@@ -3,7 +3,6 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::TransferDescription;
 use crate::failure::PeerState;
 use crate::node::{NodeId, StoreId};
 use crate::store::DiskUsage;
@@ -40,7 +39,7 @@ pub struct StatusDescription {
     /// Restarts of all actors since the start.
     pub restarts: u64,
     /// The copy of what a new or restored store lacks; `None` if it replies to all reads.
-    pub rebuild: Option<TransferDescription>,
+    pub rebuild: Option<RebuildStatus>,
     /// One entry per shard.
     pub shards: Vec<ShardStatus>,
     /// One entry per peer.
@@ -188,4 +187,12 @@ pub struct Located {
     pub partition: u16,
     /// The owners in order of preference.
     pub owners: Vec<MemberDescription>,
+}
+
+/// A store that refuses reads of some slices until it has copied them from other owners.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RebuildStatus {
+    pub missing_slices: u64,
+    /// All slices that the node owns.
+    pub slices: u64,
 }

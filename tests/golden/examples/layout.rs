@@ -1,16 +1,18 @@
 //! The members of a cluster, and how they agree on the next layout.
 
+use cartwheel::background::JobSettings;
 use cartwheel::bucket::Bucket;
 use cartwheel::layout::claim::Candidate;
 use cartwheel::layout::paxos::{Accepted, Ballot, Promise, Refused};
 use cartwheel::layout::{
-    Epoch, EpochRecord, FormerMember, LayoutState, Lineage, Member, MemberEvent, Phase, Turn, View,
+    Epoch, EpochRecord, FormerMember, LayoutState, Lineage, Member, MemberEvent, Metadata, Phase,
+    Turn, View,
 };
 use cartwheel::membership::MemberState;
 use cartwheel::message::client::{
-    Cluster, ClusterDescription, ClusterMember, LayoutCancel, LayoutCommit, LayoutHistory,
-    LayoutPlan, LayoutStage, MemberChange, MemberShare, PlanWarning, PlannedLayout, StagedChange,
-    TransferDescription, TransferWait, Transfers, TransfersDescription,
+    Cluster, ClusterDescription, ClusterMember, JobChange, JobKind, JobsChange, LayoutCancel,
+    LayoutCommit, LayoutHistory, LayoutPlan, LayoutStage, MemberChange, MemberShare, PlanWarning,
+    PlannedLayout, StagedChange,
 };
 use cartwheel::message::layout::{
     CancelVote, LayoutAccept, LayoutPrepare, LayoutPropose, LayoutPull, LayoutPush, LayoutRemove,
@@ -31,15 +33,15 @@ pub fn examples() -> Vec<Example> {
 }
 
 fn of_clients() -> Vec<Example> {
-    let change = Some(MemberChange {
+    let change = MemberChange {
         node: NodeId(4),
         state: MemberState::Active,
-    });
+    };
     let mut examples = staged();
-    examples.extend(transfers());
     examples.extend([
-        request("without a change", Cluster { change: None }),
-        request("that admits a node", Cluster { change }),
+        request("without fields", Cluster),
+        request("that admits a node", change),
+        reply::<MemberChange>("one member", cluster()),
         reply::<Cluster>("one member, while a change is open", cluster()),
         request("without fields", LayoutCancel),
         reply::<LayoutCancel>("one member", cluster()),
@@ -58,42 +60,6 @@ fn of_clients() -> Vec<Example> {
         reply::<LayoutHistory>("one commit", vec![record()]),
     ]);
     examples
-}
-
-fn transfers() -> Vec<Example> {
-    let (from, error) = (NodeId(2), "the link is down".to_owned());
-    let reply = |label, waits_for| {
-        let transfer = TransferDescription {
-            from: Some(from),
-            slices: 192,
-            copied_slices: 64,
-            records: 5000,
-            of_records: 20_000,
-            per_second: 1500,
-            eta_ms: Some(10_000),
-            waits_for,
-        };
-        reply::<Transfers>(label, copying(Some(transfer)))
-    };
-    vec![
-        request("without fields", Transfers),
-        reply("before the copy", TransferWait::Phase),
-        reply("between two old owners", TransferWait::Turn),
-        reply("that is paused", TransferWait::Paused),
-        reply("that goes on", TransferWait::Records { from }),
-        reply("beside many requests", TransferWait::Clients),
-        reply("after a failure", TransferWait::Retry { from, error }),
-        super::reply::<Transfers>("nothing to copy", copying(None)),
-    ]
-}
-
-fn copying(transfer: Option<TransferDescription>) -> TransfersDescription {
-    let (epoch, phase) = (2, Phase::Copying);
-    TransfersDescription {
-        node: NodeId(4),
-        view: View { epoch, phase },
-        transfer,
-    }
 }
 
 fn staged() -> Vec<Example> {
@@ -272,7 +238,7 @@ fn epoch() -> Epoch {
         number: 2,
         after: Turn {
             epoch: 1,
-            buckets: 0,
+            metadata: 0,
         },
         lineage: Lineage::default().without(&[NodeId(3)], 7),
         members: vec![member],
@@ -287,7 +253,14 @@ fn epoch() -> Epoch {
             zone: "rack-1".to_owned(),
         }],
         history: vec![record()],
-        buckets: vec![Bucket::default_bucket(3)],
+        metadata: Metadata {
+            revision: 2,
+            buckets: vec![Bucket::default_bucket(3)],
+            jobs: JobSettings::default().changed(JobsChange {
+                kind: JobKind::Scrub,
+                change: JobChange::Pause,
+            }),
+        },
     }
 }
 

@@ -64,7 +64,7 @@ fn published() -> PublishedProfile {
             confirmed: 1,
             handed_on: 0,
             lineage: 0,
-            buckets: 0,
+            metadata: 0,
         },
     };
     let version = ProfileVersion {

@@ -7,6 +7,7 @@ mod data;
 mod errors;
 mod explain;
 mod hello;
+mod jobs;
 mod layout;
 mod membership;
 mod replica;
@@ -64,6 +65,7 @@ pub fn all() -> Vec<Example> {
     all.extend(clock::examples());
     all.extend(membership::examples());
     all.extend(layout::examples());
+    all.extend(jobs::examples());
     all.sort_by_key(|example| example.kind);
     all.extend(errors::examples());
     all

@@ -13,11 +13,11 @@ use cartwheel::message::replica::{
 };
 use cartwheel::node::{NodeId, OperationId};
 use cartwheel::replica::{RecordReply, ReplicaError, Summary};
+use cartwheel::store::DiskUsage;
 use cartwheel::time::WallTime;
 use cartwheel::version::Digest;
 
 use super::{Example, reply, request};
-use cartwheel::store::DiskUsage;
 
 pub fn examples() -> Vec<Example> {
     [puts(), gets(), forwards(), listings(), hints()]
@@ -159,7 +159,7 @@ fn hints() -> Vec<Example> {
     let pull = HintPull {
         owner: NodeId(3),
         after: hint.clone(),
-        at_once: 16,
+        requests: (1000, 3),
     };
     let pulled = HintsPulled {
         tried: 128,

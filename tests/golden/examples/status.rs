@@ -9,7 +9,7 @@ use cartwheel::failure::PeerState;
 use cartwheel::message::client::{
     ClockStatus, Counters, CountersDescription, ExtensionState, ExtensionStatus, Founding,
     FoundingDescription, Hints, HintsDescription, HintsForOwner, Locate, Located,
-    MemberDescription, PeerComparisons, PeerStatus, Repair, RepairChange, RepairDescription, Ring,
+    MemberDescription, PeerComparisons, PeerStatus, Repair, RepairDescription, RepairNow, Ring,
     RingDescription, ShardStatus, SliceProof, Status, StatusDescription,
 };
 use cartwheel::node::{NodeId, StoreId};
@@ -33,10 +33,9 @@ pub fn examples() -> Vec<Example> {
         ),
         request("of the node that is asked", Counters),
         reply::<Counters>("one owner with hints, one peer", counters()),
-        request("without a change", Repair { change: None }),
-        request("that pauses", changed(RepairChange::Pause)),
-        request("that resumes", changed(RepairChange::Resume)),
-        request("that begins now", changed(RepairChange::Now)),
+        request("without fields", Repair),
+        request("without fields", RepairNow),
+        reply::<RepairNow>("as for a query", repair()),
         reply::<Repair>("one peer that is up, one that is down", repair()),
         request("of a new node", Founding),
         reply::<Founding>("one founding member", founding()),
@@ -66,12 +65,6 @@ pub fn examples() -> Vec<Example> {
             },
         ),
     ]
-}
-
-fn changed(change: RepairChange) -> Repair {
-    Repair {
-        change: Some(change),
-    }
 }
 
 fn repair() -> RepairDescription {

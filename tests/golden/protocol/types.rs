@@ -16,13 +16,13 @@ use cartwheel::message::client::{
     BucketCreate, BucketDescription, BucketList, ClockStatus, Cluster, ClusterDescription,
     ClusterMember, Counters, CountersDescription, Delete, DeleteBatch, Deleted, Explain,
     ExplainEvent, ExplainStep, ExtensionState, ExtensionStatus, Founding, FoundingDescription, Get,
-    GetBatch, Got, Hints, HintsDescription, HintsForOwner, LayoutCancel, LayoutCommit,
-    LayoutHistory, LayoutPlan, LayoutStage, List, Listed, Locate, Located, MemberChange,
-    MemberDescription, MemberShare, Outcomes, PeerComparisons, PeerStatus, PlanWarning,
-    PlannedLayout, Put, PutBatch, PutDone, QuorumOptions, Repair, RepairChange, RepairDescription,
-    RequestError, Ring, RingDescription, ShardStatus, Sibling, SliceProof, StagedChange, Status,
-    StatusDescription, Tombstone, TombstoneDescription, TombstoneWait, TransferDescription,
-    TransferWait, Transfers, TransfersDescription,
+    GetBatch, Got, Hints, HintsDescription, HintsForOwner, JobChange, JobDescription, JobKind,
+    JobState, Jobs, JobsChange, JobsDescription, LayoutCancel, LayoutCommit, LayoutHistory,
+    LayoutPlan, LayoutStage, List, Listed, Locate, Located, MemberChange, MemberDescription,
+    MemberShare, Outcomes, PeerComparisons, PeerStatus, PlanWarning, PlannedLayout, Put, PutBatch,
+    PutDone, QuorumOptions, RebuildStatus, Repair, RepairDescription, RepairNow, RequestError,
+    Ring, RingDescription, ShardStatus, Sibling, SliceProof, StagedChange, Status,
+    StatusDescription, Tombstone, TombstoneDescription, TombstoneWait,
 };
 use cartwheel::message::hello::{Hello, Speaker, StoreState, Welcome};
 use cartwheel::message::{Kind, TABLE};
@@ -92,6 +92,7 @@ fn structs() -> Vec<(&'static str, Shape)> {
         QuorumOptions,
         Repair,
         RepairDescription,
+        RepairNow,
         Ring,
         RingDescription,
         ShardStatus,
@@ -102,9 +103,11 @@ fn structs() -> Vec<(&'static str, Shape)> {
         StatusDescription,
         Tombstone,
         TombstoneDescription,
-        TransferDescription,
-        Transfers,
-        TransfersDescription,
+        JobDescription,
+        Jobs,
+        JobsChange,
+        JobsDescription,
+        RebuildStatus,
         View,
         Welcome
     ];
@@ -150,14 +153,15 @@ fn enums() -> Vec<(&'static str, Shape, VariantShape)> {
         MemberState,
         PeerState,
         PlanWarning,
-        RepairChange,
         RequestError,
         SettingConflict,
         Speaker,
         StagedChange,
         StoreState,
         TombstoneWait,
-        TransferWait
+        JobChange,
+        JobKind,
+        JobState
     ];
     type Either = Result<Got, RequestError>;
     shapes.push((

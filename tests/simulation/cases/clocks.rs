@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use super::keys::{of_the_first_three, two_of_the_first_three};
 use cartwheel::config::Config;
-use cartwheel_client::RepairChange;
+use cartwheel_client::{JobChange, JobKind};
 use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, links, millis, secs};
+
+use super::keys::{of_the_first_three, two_of_the_first_three};
 
 /// Node 2 misses a write, and node 3, which coordinates it, writes it to its disk only after they have compared.
 pub fn of_a_writer_whose_disk_is_stuck(seed: u64) -> Simulation {
@@ -161,7 +162,7 @@ pub fn of_an_origin_with_a_write_in_flight(seed: u64) -> Simulation {
         })
         .client("operator", |cluster| async move {
             cluster.until(millis(2_500)).await;
-            change_comparisons(&cluster, RepairChange::Pause).await?;
+            change_comparisons(&cluster, JobChange::Pause).await?;
             cluster.until(secs(4)).await;
             let [key, _] = two_of_the_first_three(3);
             // It fails for the corrupt record, and repairs that.
@@ -172,7 +173,7 @@ pub fn of_an_origin_with_a_write_in_flight(seed: u64) -> Simulation {
                 .get(&key)
                 .r(3)
                 .await;
-            change_comparisons(&cluster, RepairChange::Resume).await
+            change_comparisons(&cluster, JobChange::Resume).await
         })
         .at(secs(3), Fault::Stall(links(&[1], &[2, 3])))
         .at(millis(3_500), damaged)
@@ -180,11 +181,12 @@ pub fn of_an_origin_with_a_write_in_flight(seed: u64) -> Simulation {
         .at_most(secs(120))
 }
 
-async fn change_comparisons(cluster: &Cluster, change: RepairChange) -> ClientResult {
-    for node in 1..=cluster.nodes() {
-        let client = cluster.client_of([node], 0).await;
-        client.unrecorded().repair(Some(change)).await?;
-    }
+async fn change_comparisons(cluster: &Cluster, change: JobChange) -> ClientResult {
+    let client = cluster.client_of([2], 0).await;
+    client
+        .unrecorded()
+        .change_jobs(JobKind::Repair, change)
+        .await?;
     Ok(())
 }
 

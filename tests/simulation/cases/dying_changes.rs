@@ -68,7 +68,7 @@ pub fn at_random(seed: u64) -> Simulation {
         stage(&client, joining, MemberState::Active).await?;
         stage(&client, leaving, MemberState::Leaving).await?;
         client.commit_layout().await?;
-        while client.cluster(None).await?.view.phase < phase {}
+        while client.cluster().await?.view.phase < phase {}
         cluster.crash(dead);
         cluster
             .sleep(millis(1_000 * (worst_or_up_to(10) as u64 - 1)))
@@ -84,7 +84,7 @@ pub fn at_random(seed: u64) -> Simulation {
 /// One pass through the documented commands, of which some are refused. Returns whether the dead own nothing any more.
 async fn recover(client: &Client, dead: &[u64]) -> Result<bool, Error> {
     let _ = client.cancel_layout().await;
-    if client.cluster(None).await?.view.phase != Phase::Settled {
+    if client.cluster().await?.view.phase != Phase::Settled {
         return Ok(false);
     }
     stage(client, &OLD, MemberState::Active).await?;
@@ -145,7 +145,7 @@ async fn fill(cluster: &Cluster) -> Result<Client, Error> {
 
 async fn stage(client: &Client, nodes: &[u64], state: MemberState) -> Result<(), Error> {
     for node in nodes.iter().copied().map(NodeId) {
-        client.cluster(Some(MemberChange { node, state })).await?;
+        client.change_member(MemberChange { node, state }).await?;
     }
     Ok(())
 }

@@ -48,11 +48,11 @@ pub fn of_a_node_that_joins(seed: u64) -> Simulation {
             }
             cluster.until(secs(3)).await;
             let (client, node, state) = (client.unrecorded(), NodeId(4), MemberState::Active);
-            client.cluster(Some(MemberChange { node, state })).await?;
+            client.change_member(MemberChange { node, state }).await?;
             client.force_layout().await?;
             for (second, phase) in [(7, Phase::Copying), (14, Phase::Settled)] {
                 cluster.until(secs(second)).await;
-                assert_eq!(client.cluster(None).await?.view.phase, phase);
+                assert_eq!(client.cluster().await?.view.phase, phase);
             }
             Ok(())
         })

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use cartwheel::membership::MemberState;
 use cartwheel::message::client::MemberChange;
-use cartwheel_client::{BucketPolicy, Client, NodeId, PutItem};
+use cartwheel_client::{BucketPolicy, Client, JobKind, JobState, NodeId, PutItem};
 use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, links, millis, secs};
 
 const KEYS: u64 = 1500;
@@ -40,10 +40,10 @@ async fn operator(cluster: Cluster) -> ClientResult {
     let (old, new) = (old.unrecorded(), new.unrecorded());
     fill(old).await?;
     cluster.until(secs(20)).await;
-    old.cluster(Some(MemberChange {
+    old.change_member(MemberChange {
         node: NodeId(2),
         state: MemberState::Active,
-    }))
+    })
     .await?;
     old.force_layout().await?;
     let mut copied = vec![0];
@@ -53,12 +53,12 @@ async fn operator(cluster: Cluster) -> ClientResult {
         CRASHES[1] + secs(4),
     ] {
         cluster.until(time).await;
-        copied.push(
-            new.transfers()
-                .await?
-                .transfer
-                .map_or(KEYS, |transfer| transfer.records),
-        );
+        let job = new.jobs().await?.jobs.remove(JobKind::Rebalance as usize);
+        copied.push(if job.state == JobState::Idle {
+            KEYS
+        } else {
+            job.done
+        });
     }
     cluster.until(secs(90)).await;
     check(new).await?;

@@ -136,7 +136,7 @@ async fn commit(cluster: &Cluster, (through, leaving): (u64, u64), until: Durati
     let client = cluster.client_of([through], 0).await;
     let client = client.unrecorded();
     while cluster.now() < until {
-        let changed = client.cluster(Some(MemberChange { node, state })).await;
+        let changed = client.change_member(MemberChange { node, state }).await;
         let committed = client.force_layout().await;
         cluster.note(&format!("{} {committed:?}", changed.is_ok()));
         if committed.is_ok() {
@@ -159,8 +159,8 @@ pub fn whose_old_owners_are_slow(seed: u64) -> Simulation {
             let client = cluster.client_of([4], 0).await;
             for node in [2, 3].map(NodeId) {
                 let state = MemberState::Leaving;
-                let change = Some(MemberChange { node, state });
-                client.unrecorded().cluster(change).await?;
+                let change = MemberChange { node, state };
+                client.unrecorded().change_member(change).await?;
             }
             client.unrecorded().force_layout().await?;
             Ok(())
@@ -207,8 +207,8 @@ pub fn that_an_outdated_member_is_asked_to_propose(seed: u64) -> Simulation {
             let operator = cluster.client_of([2], 0).await;
             for (node, state) in [(4, Active), (5, Active), (2, Leaving), (3, Leaving)] {
                 let node = NodeId(node);
-                let change = Some(MemberChange { node, state });
-                operator.unrecorded().cluster(change).await?;
+                let change = MemberChange { node, state };
+                operator.unrecorded().change_member(change).await?;
             }
             operator.unrecorded().force_layout().await?;
             cluster.until(secs(100)).await;
@@ -218,7 +218,7 @@ pub fn that_an_outdated_member_is_asked_to_propose(seed: u64) -> Simulation {
             }
             cluster.until(secs(120)).await;
             let (node, state) = (NodeId(2), Active);
-            let change = Some(MemberChange { node, state });
+            let change = MemberChange { node, state };
             // In this moment node 1 can be reached, and has not heard of anything yet.
             let mut peers = Vec::new();
             while !peers
@@ -228,7 +228,7 @@ pub fn that_an_outdated_member_is_asked_to_propose(seed: u64) -> Simulation {
                 cluster.sleep(millis(10)).await;
                 peers = operator.unrecorded().status().await?.peers;
             }
-            operator.unrecorded().cluster(change).await?;
+            operator.unrecorded().change_member(change).await?;
             while let Err(error) = operator.unrecorded().force_layout().await {
                 cluster.note(&error.to_string());
                 cluster.sleep(millis(10)).await;

@@ -20,10 +20,10 @@ pub async fn change(
     let client = cluster.client_of([through], 0).await;
     let client = client.unrecorded();
     let node = NodeId(node);
-    client.cluster(Some(MemberChange { node, state })).await?;
+    client.change_member(MemberChange { node, state }).await?;
     let epoch = client.force_layout().await?.epoch;
     loop {
-        let view = client.cluster(None).await?.view;
+        let view = client.cluster().await?.view;
         if view.epoch == epoch && view.phase == Phase::Settled {
             return Ok(());
         }
@@ -45,8 +45,8 @@ pub fn beside_a_removed_and_a_wiped_owner(seed: u64) -> Simulation {
                 cluster.until(secs(45)).await;
                 let (node, state) = (NodeId(1), MemberState::Removed);
                 let client = cluster.client_of([4], 0).await;
-                let removal = Some(MemberChange { node, state });
-                client.unrecorded().cluster(removal).await
+                let removal = MemberChange { node, state };
+                client.unrecorded().change_member(removal).await
             };
             let (left, removed) = tokio::join!(leaves, removes);
             removed?;
@@ -69,8 +69,8 @@ pub fn with_a_last_copy_beside_a_wiped_owner(seed: u64) -> Simulation {
             let client = cluster.client_of([4], 0).await;
             let remove = async |node| {
                 let (node, state) = (NodeId(node), MemberState::Removed);
-                let removal = Some(MemberChange { node, state });
-                client.unrecorded().cluster(removal).await
+                let removal = MemberChange { node, state };
+                client.unrecorded().change_member(removal).await
             };
             remove(1).await?;
             let refused = remove(3).await.err().ok_or("the last copy was removed")?;
@@ -102,7 +102,7 @@ pub fn with_two_removals_at_once(seed: u64) -> Simulation {
             let (one, other) = (one.unrecorded(), other.unrecorded());
             let (node, state) = (NodeId(1), MemberState::Removed);
             let with_data = |node| StagedChange::RemoveWithData { node: NodeId(node) };
-            other.cluster(Some(MemberChange { node, state })).await?;
+            other.change_member(MemberChange { node, state }).await?;
             let replies = [
                 one.stage_layout(with_data(2)),
                 other.stage_layout(with_data(3)),
@@ -130,11 +130,11 @@ pub fn with_a_removal_that_is_stalled(seed: u64) -> Simulation {
             let client = cluster.client_of([4], 0).await;
             cluster.until(secs(45)).await;
             let (node, state) = (NodeId(3), MemberState::Removed);
-            let removal = Some(MemberChange { node, state });
-            let failed = client.unrecorded().cluster(removal).await.err();
+            let removal = MemberChange { node, state };
+            let failed = client.unrecorded().change_member(removal).await.err();
             failed.ok_or("the command was not stalled")?;
             cluster.until(secs(60)).await;
-            let members = client.unrecorded().cluster(None).await?.members;
+            let members = client.unrecorded().cluster().await?.members;
             match members.iter().any(|member| member.state == state) {
                 true => Err("the late command has removed its member".into()),
                 false => Ok(()),

@@ -43,7 +43,7 @@ pub fn that_leave_one_owner(seed: u64) -> Simulation {
             join(client, [4, 5]).await?;
             begin_without(&cluster, client, &[2, 3]).await;
             shop(&cluster, "eggs").await?;
-            let phase = client.cluster(None).await?.view.phase;
+            let phase = client.cluster().await?.view.phase;
             if phase >= Phase::ReadingNew {
                 cluster.fail(format!("requests had to wait until the phase {phase}"));
             }
@@ -79,7 +79,7 @@ pub fn whose_fallbacks_have_newer_writes(seed: u64) -> Simulation {
                     cluster.fail(format!("cart-{cart} is missing"));
                 }
             }
-            let phase = client.cluster(None).await?.view.phase;
+            let phase = client.cluster().await?.view.phase;
             if phase > Phase::Announced {
                 cluster.fail(format!("the change went on to the phase {phase}"));
             }
@@ -203,8 +203,8 @@ async fn go_on_without(cluster: &Cluster, lost: &[u64]) -> ClientResult {
 async fn join<const NODES: usize>(client: &Client, nodes: [u64; NODES]) -> ClientResult {
     for node in nodes.map(NodeId) {
         let state = MemberState::Active;
-        let change = Some(MemberChange { node, state });
-        client.cluster(change).await?;
+        let change = MemberChange { node, state };
+        client.change_member(change).await?;
     }
     Ok(())
 }
@@ -216,7 +216,7 @@ async fn commit_without(cluster: &Cluster, client: &Client, lost: &[u64]) -> Cli
 
 async fn settle(cluster: &Cluster, client: &Client, epoch: u64) -> ClientResult {
     let phase = Phase::Settled;
-    while client.cluster(None).await?.view < (View { epoch, phase }) {
+    while client.cluster().await?.view < (View { epoch, phase }) {
         cluster.sleep(millis(500)).await;
     }
     Ok(())

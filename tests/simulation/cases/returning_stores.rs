@@ -1,6 +1,7 @@
 //! Directories that come back with a state that the other owners never saw.
 
 use cartwheel::config::Config;
+use cartwheel_client::JobKind;
 use cartwheel_simulation::{Fault, Simulation, links, millis, secs};
 
 const KEYS: usize = 4;
@@ -47,13 +48,14 @@ pub fn after_their_origins_were_closed(seed: u64) -> Simulation {
         })
         // No comparison completes with node 3 from then on, and writes still reach all.
         .client("operator", |cluster| async move {
-            use cartwheel_client::RepairChange::{Pause, Resume};
+            use cartwheel_client::JobChange::{Pause, Resume};
             for (at, change) in [(millis(2_500), Pause), (secs(6), Resume)] {
                 cluster.until(at).await;
-                for node in [1, 2] {
-                    let client = cluster.client_of([node], 4).await;
-                    client.unrecorded().repair(Some(change)).await?;
-                }
+                let client = cluster.client_of([1], 4).await;
+                client
+                    .unrecorded()
+                    .change_jobs(JobKind::Repair, change)
+                    .await?;
             }
             Ok(())
         })

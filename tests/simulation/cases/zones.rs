@@ -77,7 +77,7 @@ async fn shop(cluster: Cluster, w: QuorumKind, [own, others]: [[u64; 2]; 2]) -> 
 async fn carts(cluster: &Cluster, w: QuorumKind, nodes: [u64; 2]) -> Result<RecordedBucket, Error> {
     let client = cluster.client_of(nodes, 0).await;
     loop {
-        let view = client.unrecorded().cluster(None).await?.view;
+        let view = client.unrecorded().cluster().await?.view;
         if view.epoch == 2 && view.phase == Phase::Settled {
             break;
         }

@@ -1,4 +1,4 @@
-//! The creation of a bucket: a layout with one bucket more, and everything else as it is (decision 53).
+//! Changes of the cluster metadata: a layout with the next revision, and the same owners (decisions 53 and 75).
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use crate::entropy::Entropy;
 use crate::key::BucketId;
 use crate::layout::Epoch;
 use crate::limits::BUCKETS_MAX;
-use crate::message::client::RequestError;
+use crate::message::client::{JobsChange, RequestError};
 use crate::node::NodeId;
 use crate::ring::Ring;
 
@@ -18,6 +18,16 @@ pub enum NewBucket {
     Exists(Bucket),
     /// The agreement on this layout.
     Next(Epoch),
+}
+
+impl NewBucket {
+    /// The layout to propose, if any.
+    pub fn into_epoch(self) -> Option<Epoch> {
+        match self {
+            Self::Exists(_) => None,
+            Self::Next(epoch) => Some(epoch),
+        }
+    }
 }
 
 impl Ring {
@@ -41,10 +51,17 @@ impl Ring {
             return Err(bad(format!("limit of {BUCKETS_MAX} buckets reached")));
         }
         bucket.id = self.fresh_id(entropy);
-        let mut next = epoch.clone();
-        next.after = epoch.turn();
-        next.buckets.push(bucket);
+        let next = epoch.revised(|metadata| metadata.buckets.push(bucket));
         Ok(NewBucket::Next(next))
+    }
+
+    /// The layout with changed job settings; `None` if this one has them.
+    pub fn with_jobs(&self, change: JobsChange) -> Option<Epoch> {
+        let (epoch, jobs) = (
+            &self.layout.state().epoch,
+            self.job_settings().changed(change),
+        );
+        (jobs != epoch.metadata.jobs).then(|| epoch.revised(|metadata| metadata.jobs = jobs))
     }
 
     /// Checks that a majority of the members has saved this layout. Every node that asks a majority for a bucket then hears
@@ -72,7 +89,7 @@ fn has_majority(epoch: &Epoch, saved: &BTreeSet<NodeId>) -> Result<(), RequestEr
     let members = epoch.members.len();
     let have_saved = epoch.members.iter();
     let have_saved = have_saved.filter(|member| saved.contains(&member.node));
-    let (required, have_saved) = (members / 2 + 1, have_saved.count());
+    let (required, have_saved) = (epoch.majority(), have_saved.count());
     if have_saved >= required {
         return Ok(());
     }
@@ -187,7 +204,7 @@ mod tests {
         let layout = |id| {
             let mut epoch = state.epoch.clone();
             let id = BucketId(id);
-            epoch.buckets.push(Bucket { id, ..carts(3) });
+            epoch.metadata.buckets.push(Bucket { id, ..carts(3) });
             Layout::new(state.next(epoch))
         };
         let own = first.with_layout(layout(1));

@@ -1,8 +1,7 @@
-//! The actor that fetches unknown buckets from peers.
+//! The actor that keeps this node's layout up to date.
 //!
-//! A running node may miss the creation of a bucket if its link is slow or broken at that moment. It
-//! fetches the newest layout here, which has all buckets. When the actor restarts, its requests in flight are lost;
-//! the next message repeats them.
+//! It fetches the layout of a peer that may know a new bucket, and runs the loop of `phases.rs`. A restart loses the
+//! requests in flight; the next message or round repeats them.
 
 use std::time::Duration;
 
@@ -17,6 +16,7 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use tokio::sync::oneshot;
 
+use super::Phases;
 use super::ring::{Follow, RingActor};
 use crate::bridge::{CallError, PeerUp, Peers};
 use crate::runtime::Snapshot;
@@ -35,7 +35,7 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Fetches buckets from peers and hands them to the ring.
 #[derive(Clone)]
-pub struct BucketSource {
+pub struct LayoutSource {
     /// The peers.
     pub peers: Peers,
     /// The ring, with the known buckets.
@@ -44,7 +44,7 @@ pub struct BucketSource {
     pub ring_actor: Addr<RingActor>,
 }
 
-impl BucketSource {
+impl LayoutSource {
     /// Fetches the layout of every peer, with its buckets. A silent peer gets `wait`.
     pub async fn fetch_all(&self, wait: Duration) {
         let fetches = self.peers.nodes().map(|peer| async move {
@@ -75,8 +75,8 @@ impl BucketSource {
 
     async fn ask_members(&self, ring: &Ring) -> Result<(), RequestError> {
         let is_member = |node: NodeId| ring.is_in_epoch(node);
-        let members = ring.layout().state().epoch.members.len();
-        let required = members / 2 + 1;
+        let epoch = &ring.layout().state().epoch;
+        let (members, required) = (epoch.members.len(), epoch.majority());
         let peers = self.peers.nodes().filter(|peer| is_member(*peer));
         let fetches = peers.map(|peer| tokio::time::timeout(ASK_TIMEOUT, self.fetch(peer)));
         let mut fetches: FuturesUnordered<_> = fetches.collect();
@@ -121,19 +121,21 @@ fn too_few(required: usize, up: usize, owners: usize) -> RequestError {
 }
 
 /// Fetches buckets whenever a peer may know a new one.
-pub struct BucketSync {
-    source: BucketSource,
+pub struct LayoutSyncActor {
+    source: LayoutSource,
+    phases: Phases,
     requests: SyncRequests,
     /// Those who wait for the next time that all peers are asked.
     waiting: Vec<oneshot::Sender<Result<(), RequestError>>>,
     is_asking: bool,
 }
 
-impl BucketSync {
+impl LayoutSyncActor {
     /// An actor without requests in flight.
-    pub fn new(source: BucketSource) -> Self {
+    pub fn new(source: LayoutSource, phases: Phases) -> Self {
         Self {
             source,
+            phases,
             requests: SyncRequests::default(),
             waiting: Vec::new(),
             is_asking: false,
@@ -193,11 +195,15 @@ fn outcome(peer: NodeId, fetched: Result<(), CallError>) -> SyncOutcome {
     }
 }
 
-impl Actor for BucketSync {
+impl Actor for LayoutSyncActor {
     type Context = Context<Self>;
+
+    fn started(&mut self, context: &mut Self::Context) {
+        context.spawn(wrap_future(self.phases.clone().watch_always()));
+    }
 }
 
-impl Supervised for BucketSync {
+impl Supervised for LayoutSyncActor {
     fn restarting(&mut self, _: &mut Self::Context) {
         self.requests = SyncRequests::default();
         self.waiting.clear();
@@ -210,7 +216,7 @@ impl Supervised for BucketSync {
 #[rtype(result = "Result<(), RequestError>")]
 pub struct AskForBuckets;
 
-impl Handler<AskForBuckets> for BucketSync {
+impl Handler<AskForBuckets> for LayoutSyncActor {
     type Result = ResponseFuture<Result<(), RequestError>>;
 
     fn handle(&mut self, _: AskForBuckets, context: &mut Context<Self>) -> Self::Result {
@@ -229,7 +235,7 @@ impl Handler<AskForBuckets> for BucketSync {
 #[rtype(result = "()")]
 pub struct SyncBuckets(pub NodeId);
 
-impl Handler<SyncBuckets> for BucketSync {
+impl Handler<SyncBuckets> for LayoutSyncActor {
     type Result = ();
 
     fn handle(&mut self, SyncBuckets(peer): SyncBuckets, context: &mut Self::Context) {
@@ -237,7 +243,7 @@ impl Handler<SyncBuckets> for BucketSync {
     }
 }
 
-impl Handler<PeerUp> for BucketSync {
+impl Handler<PeerUp> for LayoutSyncActor {
     type Result = ();
 
     fn handle(&mut self, PeerUp(peer): PeerUp, context: &mut Self::Context) {

@@ -1,23 +1,30 @@
-//! The comparison of this node with one peer.
+//! One exchange with a peer, for repair, rebuild and rebalance.
+//!
+//! ```text
+//!   owner ── TreeRoots ───► peer      which slices differ
+//!         ── TreeChildren ►           … which quarter of them, down to the leaves
+//!         ── RecordsPull ─►           the records there that this node lacks
+//!   replica ◄── merges ──
+//! ```
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use cartwheel::background::{CopyPace, Delivered};
+use cartwheel::background::{CopyPace, Delivered, Paused, RemoteLoad};
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::gc::SliceClocks;
 use cartwheel::key::shard_of;
 use cartwheel::merkle::TreeNode;
-use cartwheel::message::client::RequestError;
+use cartwheel::message::client::{JobKind, RequestError};
 use cartwheel::message::tree::{TreeChildren, TreeRoots, TreeRootsRead};
 use cartwheel::node::{NodeId, ShardId};
 use cartwheel::repair::{Compared, Ended, Exchange, Exchanged, Found, PullError};
 use cartwheel::store::{DiskPressure, DiskUsage, SliceId};
 use cartwheel::time::WallTime;
+use cartwheel::transfer::Takeover;
 use cartwheel::version::Origin;
 
-use super::AntiEntropyParts;
-use super::foreground::end_step;
+use super::NodeContext;
 use super::record_pulls::Pulled;
 use super::trees::sums;
 use crate::bridge::CallError;
@@ -39,6 +46,8 @@ pub(super) enum ComparisonError {
     /// The peer has sent the sums of other nodes.
     #[error("the peer has sent sums of other nodes than requested")]
     OtherSums,
+    #[error(transparent)]
+    Paused(#[from] Paused),
     /// This node takes no transfer.
     #[error("the disk has only {} MB free: free some space, or run `cartwheel cluster cancel`", .0.free_bytes / 1_000_000)]
     DiskLow(DiskUsage),
@@ -48,11 +57,11 @@ pub(super) enum ComparisonError {
 }
 
 impl ComparisonError {
-    /// Whether the peer is down or the disk is low, which others report.
+    /// Whether the peer is down, the disk is low or the job is paused, which others report.
     pub(super) fn is_outage(&self) -> bool {
         matches!(
             self,
-            Self::Peer(CallError::Unreachable { .. }) | Self::DiskLow(_)
+            Self::Peer(CallError::Unreachable { .. }) | Self::DiskLow(_) | Self::Paused(_)
         )
     }
 
@@ -72,10 +81,31 @@ impl ComparisonError {
     }
 }
 
-impl AntiEntropyParts {
-    /// Pulls every record that a peer has and this node lacks, and then joins the clocks that the peer had.
+impl NodeContext {
+    /// Pulls every record that a peer has and this node lacks, and then joins the clocks that the peer had. A node without
+    /// peers names itself.
     pub(super) async fn compare(
         &self,
+        kind: JobKind,
+        peer: NodeId,
+        complete_as_of: Option<WallTime>,
+    ) -> Result<(Compared, Exchanged), ComparisonError> {
+        if peer == self.node {
+            return Ok((Compared::default(), self.alone().await?));
+        }
+        let outcome = self.exchange(kind, peer, complete_as_of).await;
+        match &outcome {
+            Ok((Compared { nodes: 0, .. }, _)) => {}
+            Ok((found, _)) => tracing::debug!(%peer, %kind, ?found, "an exchange has ended"),
+            Err(error) if error.is_outage() => {}
+            Err(error) => tracing::warn!(%peer, %kind, %error, "an exchange has failed"),
+        }
+        outcome
+    }
+
+    async fn exchange(
+        &self,
+        kind: JobKind,
         peer: NodeId,
         complete_as_of: Option<WallTime>,
     ) -> Result<(Compared, Exchanged), ComparisonError> {
@@ -83,43 +113,69 @@ impl AntiEntropyParts {
         if failpoints::is_planted(PlantedBug::JoinTheClockFirst) {
             self.join_clocks(&exchange.clone().finish().complete, &exchange.own_origins);
         }
-        self.report_start(peer, &exchange);
         let mut found = Compared {
             as_of: exchange.as_of,
-            deferred: self.defer_copies(peer, &mut exchange),
+            deferred: self.choose_slices(kind, peer, &mut exchange),
             ..Compared::default()
         };
-        let pace = &mut self.pace();
-        loop {
-            match exchange.descent.next(pace.at_once().into()) {
+        let mut load = RemoteLoad::default();
+        while !exchange.descent.is_done() {
+            let permit = self.scheduler.admit(kind).await?;
+            match exchange.descent.next(permit.grant.size.into()) {
                 Found::Inner(nodes) => self.descend(peer, nodes, &mut exchange).await?,
                 Found::Records(nodes) => {
                     self.check_disk(&nodes)?;
                     found.nodes += nodes.len() as u64;
-                    let began = self.shards.clock.now();
                     let outcome = self.pull_records(peer, &nodes, &exchange).await;
                     let goes_on = exchange.descent.ended(&nodes, end_of(&outcome));
                     match outcome {
                         Ok(pulled) => {
                             found.add(pulled.merged);
                             found.compared += pulled.compared;
-                            end_step(&self.shards, pace, pulled.step(began)).await;
-                            self.report_stored(pulled.merged, pace);
+                            permit.finish(pulled.report(&mut load, self.delay_factor(kind)));
                         }
                         Err(error) if error.is_final() || !goes_on => return Err(error),
                         Err(error) => tracing::debug!(%peer, %error, "could not compare records"),
                     }
                 }
-                Found::Nothing => {
-                    found.unread = exchange.descent.unread();
-                    if failpoints::is_planted(PlantedBug::JoinTheClockOfTheEnd) {
-                        exchange = self.begin(peer, complete_as_of).await?;
-                    }
-                    let exchanged = exchange.finish();
-                    self.join_clocks(&exchanged.complete, &exchanged.own_origins);
-                    return Ok((found, exchanged));
-                }
+                Found::Nothing => break,
             }
+        }
+        found.unread = exchange.descent.unread();
+        if failpoints::is_planted(PlantedBug::JoinTheClockOfTheEnd) {
+            exchange = self.begin(peer, complete_as_of).await?;
+        }
+        let exchanged = exchange.finish();
+        self.join_clocks(&exchanged.complete, &exchanged.own_origins);
+        Ok((found, exchanged))
+    }
+
+    /// Leaves out the slices that are another job's, and reports the progress of a transfer. Returns the number of
+    /// slices that a repair leaves out.
+    fn choose_slices(&self, kind: JobKind, peer: NodeId, exchange: &mut Exchange) -> u64 {
+        let (ring, node) = (self.ring(), self.node);
+        let slices = match kind {
+            JobKind::Rebuild => ring.slices_of(node, node).into_iter().collect(),
+            JobKind::Rebalance => Takeover::slices(&ring, node),
+            _ => {
+                let here = |slice| ring.takes_over(slice, node);
+                return exchange.defer_transfers(here, |slice| ring.takes_over(slice, peer));
+            }
+        };
+        exchange.restrict_to(&slices);
+        if let Some(progress) = exchange.progress(&slices) {
+            self.scheduler.set_progress(kind, progress);
+        }
+        0
+    }
+
+    /// A planned rebalance can take its time. Lost copies are restored as fast as clients allow.
+    fn delay_factor(&self, kind: JobKind) -> u32 {
+        let is_planned = kind != JobKind::Rebuild && self.shards.ring.read().only_moves();
+        if is_planned {
+            self.config.move_rest_factor
+        } else {
+            1
         }
     }
 
@@ -134,36 +190,6 @@ impl AntiEntropyParts {
         };
         let low = DiskUsage::reaches(disk, DiskPressure::Low).filter(|_| is_transfer());
         low.map_or(Ok(()), |disk| Err(ComparisonError::DiskLow(disk)))
-    }
-
-    fn pace(&self) -> CopyPace {
-        match self.shards.ring.read().only_moves() && !self.rebuild.is_new() {
-            true => CopyPace::patient(self.move_rest_factor),
-            false => CopyPace::default(),
-        }
-    }
-
-    /// Leaves out what the peer still copies, unless this store is rebuilt: then it needs every owner.
-    fn defer_copies(&self, peer: NodeId, exchange: &mut Exchange) -> u64 {
-        let (ring, is_new) = (self.shards.ring.current(), self.rebuild.is_new());
-        exchange.defer_copies(|slice| !is_new && ring.takes_over(slice, peer))
-    }
-
-    /// Shows operators that a copy from a peer begins.
-    fn report_start(&self, peer: NodeId, exchange: &Exchange) {
-        let ring = self.shards.ring.current();
-        self.takeover
-            .lock()
-            .begin((self.node, peer), exchange, &ring);
-        if let Some((own, all)) = exchange.all_records() {
-            self.rebuild.transfer.lock().begin(peer, own, all);
-        }
-    }
-
-    fn report_stored(&self, stored: Delivered, pace: &CopyPace) {
-        let (makes_way, now) = (pace.makes_way(), self.shards.clock.now());
-        self.takeover.lock().transfer.stored(stored, makes_way, now);
-        self.rebuild.transfer.lock().stored(stored, makes_way, now);
     }
 
     /// Reads the slices that both own, first those of the peer.
@@ -186,7 +212,7 @@ impl AntiEntropyParts {
         let call = self.peers.call_within(peer, roots, REPLY_TIMEOUT);
         let there: TreeRootsRead = call.await?;
         self.rebuild.heard(peer, there.state);
-        let slices = self.shards.ring.current().slices_of(self.node, self.node);
+        let slices = self.ring().slices_of(self.node, self.node);
         let read = self.shards.read_slices(&slices).await?;
         let origins = read.iter().map(|read| read.origin).collect();
         let here = read.into_iter().flat_map(|read| read.slices);
@@ -196,8 +222,8 @@ impl AntiEntropyParts {
     }
 
     /// What a node without peers knows: the clocks of all its slices.
-    pub(super) async fn alone(&self) -> Result<Exchanged, RequestError> {
-        let ring = self.shards.ring.current();
+    async fn alone(&self) -> Result<Exchanged, RequestError> {
+        let ring = self.ring();
         let slices = ring.slices_of(self.node, self.node);
         let read = self.shards.read_slices(&slices).await?;
         let own_origins = read.iter().map(|read| read.origin).collect();

@@ -29,7 +29,7 @@ use crate::runtime::{Board, Clock, Snapshot, post};
 
 /// The dependencies of the watch.
 #[derive(Clone)]
-pub struct ChangeWatchParts {
+pub struct Phases {
     /// This node.
     pub node: NodeId,
     /// The time between two looks.
@@ -45,28 +45,13 @@ pub struct ChangeWatchParts {
     /// Time.
     pub clock: Arc<dyn Clock>,
     /// What this node has copied of its new slices.
-    pub takeover: Arc<Board<Takeover>>,
+    pub takeover: Snapshot<Takeover>,
     /// The newest settled epoch in which it had nothing left to hand on.
-    pub handed_on: Arc<Board<u64>>,
+    pub handed_on: Snapshot<u64>,
 }
 
-/// Takes this node from one phase of a change to the next.
-pub struct ChangeWatch(pub ChangeWatchParts);
-
-impl Actor for ChangeWatch {
-    type Context = Context<Self>;
-
-    fn started(&mut self, context: &mut Self::Context) {
-        // One future per incarnation: a panic in it restarts the actor.
-        let watch = self.0.clone().watch_always();
-        actix::AsyncContext::spawn(context, actix::fut::wrap_future(watch));
-    }
-}
-
-impl Supervised for ChangeWatch {}
-
-impl ChangeWatchParts {
-    async fn watch_always(self) {
+impl Phases {
+    pub(super) async fn watch_always(self) {
         let mut confirmed = 0;
         loop {
             confirmed = self.confirm(confirmed).await.unwrap_or(confirmed);
@@ -99,36 +84,14 @@ impl ChangeWatchParts {
     async fn next(&self) -> Option<LayoutState> {
         let ring = self.ring.current();
         let reports = Reports::of(&self.members.current(), self.clock.now());
-        let (state, own) = (ring.layout().state(), ring.layout().view());
-        if let Some(newer) = self.pull_newer(&reports, state.epoch.turn()).await {
-            return Some(newer);
-        }
-        let reports = reports.within(ring.layout().lineage());
-        let newest = reports.progress.values().map(|progress| progress.view);
-        match newest.max() {
-            Some(newest) if newest.epoch > own.epoch => None,
-            Some(newest) if newest > own => Some(state.clone().in_phase(newest.phase)),
-            _ => {
-                let phase = ring.next_phase(&reports)?;
-                Some(state.clone().in_phase(phase))
+        let state = ring.layout().state();
+        for node in reports.newer_than(state.epoch.turn()) {
+            if let Some(newer) = self.pull(node).await {
+                return Some(newer);
             }
         }
-    }
-
-    /// Fetches a newer layout from any node that has one: the first may be down for good.
-    async fn pull_newer(&self, reports: &Reports, own: Turn) -> Option<LayoutState> {
-        let newer = reports.progress.iter();
-        let newer = newer.filter(|(_, progress)| progress.turn() > own);
-        let mut newer: Vec<_> = newer
-            .map(|(node, progress)| (progress.turn(), *node))
-            .collect();
-        newer.sort_by_key(|(turn, node)| (reports.away.contains(node), std::cmp::Reverse(*turn)));
-        for (_, node) in newer {
-            if let Some(state) = self.pull(node).await {
-                return Some(state);
-            }
-        }
-        None
+        let phase = ring.phase_to_follow(&reports.within(ring.layout().lineage()))?;
+        Some(state.clone().in_phase(phase))
     }
 
     async fn pull(&self, node: NodeId) -> Option<LayoutState> {
@@ -164,22 +127,12 @@ impl ChangeWatchParts {
     /// Publishes what this node has saved and copied.
     fn report(&self, confirmed: u64) {
         let ring = self.ring.current();
-        let view = ring.layout().view();
         let gossip = self.members.current();
-        let missing = self.takeover.lock();
-        let missing = missing.missing(&ring, gossip.list(), self.node);
-        let copied = match missing {
-            0 => view.epoch,
-            _ => view.epoch - 1,
-        };
-        let progress = Progress {
-            view,
-            copied,
-            confirmed,
-            handed_on: *self.handed_on.lock(),
-            lineage: ring.layout().lineage().id(),
-            buckets: ring.layout().state().epoch.turn().buckets,
-        };
+        let missing = self
+            .takeover
+            .read()
+            .missing(&ring, gossip.list(), self.node);
+        let progress = ring.progress(missing, confirmed, **self.handed_on.read());
         if progress_of(&gossip, self.node) != Some(progress) {
             post(&self.members.actor, Report(progress));
         }

@@ -1,18 +1,21 @@
-//! Requests for buckets.
+//! Requests for the cluster metadata: buckets and job settings.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use cartwheel::bucket::Bucket;
 use cartwheel::cluster::NewBucket;
-use cartwheel::message::client::{BucketCreate, BucketDescription, BucketList, RequestError};
+use cartwheel::layout::Epoch;
+use cartwheel::message::client::{
+    BucketCreate, BucketDescription, BucketList, Jobs, JobsChange, JobsDescription, RequestError,
+};
 use cartwheel::message::layout::LayoutPush;
 use cartwheel::ring::Ring;
 use futures::future::join_all;
 
 use super::LayoutAdmin;
-use crate::bridge::Router;
-use crate::cluster::{BucketSource, VOTE_TIMEOUT};
+use crate::bridge::{CallError, Router};
+use crate::cluster::{LayoutSource, VOTE_TIMEOUT};
 
 /// The time that a node has to hear of a new bucket before its creation ends: a silent one asks for it later.
 const PUSH_TIMEOUT: Duration = Duration::from_millis(500);
@@ -20,16 +23,14 @@ const PUSH_TIMEOUT: Duration = Duration::from_millis(500);
 /// The time between two attempts to agree on a bucket.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// Handles requests for buckets.
 #[derive(Clone)]
-pub struct BucketAdmin {
-    /// Has new buckets agreed on, as parts of the next layout.
+pub struct MetadataAdmin {
     pub layouts: LayoutAdmin,
-    /// The buckets of the peers.
-    pub source: BucketSource,
+
+    pub source: LayoutSource,
 }
 
-impl BucketAdmin {
+impl MetadataAdmin {
     /// Adds the handlers.
     pub fn routes(self, router: &mut Router) {
         let ring = self.layouts.ring.clone();
@@ -37,32 +38,60 @@ impl BucketAdmin {
             let buckets = list(&ring.current());
             async move { Ok(buckets) }
         });
+        let own = self.clone();
+        router.route_within(move |change, wait| own.clone().change_jobs(change, wait));
         router.route_within(move |BucketCreate { bucket }, wait| self.clone().create(bucket, wait));
     }
 
-    /// Tries until a majority of the members knows a bucket of this name: others may have other layouts agreed on meanwhile.
     async fn create(
         self,
         bucket: Bucket,
         wait: Duration,
     ) -> Result<BucketDescription, RequestError> {
+        let next =
+            |ring: &Ring| ring.with_bucket(bucket.clone(), &mut *self.layouts.entropy.fork());
+        let next = |ring: &Ring| Ok(next(ring)?.into_epoch());
+        let ring = self.revise(wait, next).await?;
+        let bucket = Bucket::clone(ring.bucket(&bucket.name)?);
+        Ok(BucketDescription { bucket })
+    }
+
+    async fn change_jobs(
+        self,
+        change: JobsChange,
+        wait: Duration,
+    ) -> Result<JobsDescription, RequestError> {
+        // An outdated layout may already have the wanted setting.
+        self.source.ask_all().await?;
+        self.revise(wait, |ring| Ok(ring.with_jobs(change))).await?;
+        let jobs = self.layouts.peers.call(self.layouts.node, Jobs).await;
+        jobs.map_err(CallError::into_refusal)
+    }
+
+    /// Proposes what `next` returns until it returns nothing, and a majority has that layout. Other proposals may win
+    /// meanwhile.
+    async fn revise(
+        &self,
+        wait: Duration,
+        next: impl Fn(&Ring) -> Result<Option<Epoch>, RequestError>,
+    ) -> Result<Arc<Ring>, RequestError> {
         let clock = &self.layouts.clock;
         let last_attempt = clock.now().after(wait / 2);
         // If members are silent, the client hears that before it stops waiting.
         let timeout = VOTE_TIMEOUT.min(wait * 3 / 5);
         loop {
             let ring = self.layouts.ring.current();
-            let entropy = &mut *self.layouts.entropy.fork();
-            let attempt = match ring.with_bucket(bucket.clone(), entropy)? {
-                NewBucket::Next(next) => {
-                    let agreed = self.layouts.agree(&ring, &next, timeout).await;
-                    agreed.map(|_| None)
-                }
-                NewBucket::Exists(bucket) => self.tell_all(&ring).await.map(|()| Some(bucket)),
+            let is_done = match next(&ring)? {
+                Some(next) => self
+                    .layouts
+                    .agree(&ring, &next, timeout)
+                    .await
+                    .map(|_| false),
+                None => self.tell_all(&ring).await.map(|()| true),
             };
-            match attempt {
-                Ok(Some(bucket)) => return Ok(BucketDescription { bucket }),
-                Ok(None) => {}
+            match is_done {
+                Ok(true) => return Ok(ring),
+                Ok(false) => {}
                 Err(error) if clock.now() >= last_attempt => return Err(error),
                 Err(_) => {
                     tokio::time::sleep(PAUSE).await;

@@ -1,0 +1,164 @@
+//! The job `cleanup`: it drains the records of slices that this node does not own.
+//!
+//! An old owner has such records after a rebalance, and so does a fallback whose owner is no longer a member. A record is
+//! deleted only when all current owners have synced it (REPLICATION.md, section 9). Their slice clocks prove that for
+//! most records; only the rest is sent.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cartwheel::background::{Delivered, JobProgress};
+use cartwheel::coordination::Known;
+use cartwheel::failpoints::{self, PlantedBug};
+use cartwheel::gc::{SliceClocks, common_clock};
+use cartwheel::limits::RANGE_BYTES_MAX;
+use cartwheel::merkle::Sum;
+use cartwheel::message::client::{JobKind, RequestError};
+use cartwheel::message::tree::SliceClocksQuery;
+use cartwheel::node::NodeId;
+use cartwheel::ring::Ring;
+use cartwheel::store::{Family, HintKey, Range, SliceId, StoredKey, successor};
+use cartwheel::transfer::Cleanup;
+use futures::future::join_all;
+
+use super::context::NodeContext;
+
+const PASS_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The outcome for a slice that was not read to its end: some record may be left.
+const INCOMPLETE: Delivered = Delivered {
+    tried: 1,
+    delivered: 0,
+};
+
+pub async fn cleanup(node: Arc<NodeContext>) {
+    let mut cleanup = Cleanup::default();
+    loop {
+        tokio::time::sleep(PASS_INTERVAL).await;
+        let ring = node.ring();
+        let (view, is_member) = (
+            ring.layout().view(),
+            ring.layout().member(node.node).is_some(),
+        );
+        let has_hints = node.published.hint_stats.read().has_hints();
+        if !cleanup.is_due(view, is_member, has_hints) || node.is_paused(JobKind::Cleanup) {
+            continue;
+        }
+        match node.drain_all(&ring).await {
+            Ok(pass) => {
+                node.report_pass(pass);
+                node.published
+                    .drained_epoch
+                    .replace(cleanup.passed(view, pass));
+            }
+            Err(error) => tracing::warn!(%error, "cleanup could not read the store"),
+        }
+    }
+}
+
+impl NodeContext {
+    fn report_pass(&self, Delivered { tried, delivered }: Delivered) {
+        self.scheduler.set_idle(JobKind::Cleanup);
+        if delivered < tried {
+            let cause = "an owner has not taken them, they can't be read, or cleanup is paused";
+            tracing::warn!(
+                tried,
+                delivered,
+                cause,
+                "records are left: keep this node running"
+            );
+            let waits_for = "an owner that has not taken its records".to_owned();
+            self.scheduler.set_wait(JobKind::Cleanup, Some(waits_for));
+        } else if tried > 0 {
+            tracing::info!(delivered, "cleanup has drained records to their owners");
+        }
+    }
+
+    async fn drain_all(&self, ring: &Ring) -> Result<Delivered, RequestError> {
+        let ((slices, total), mut all) = (self.foreign_slices(ring).await?, Delivered::default());
+        if slices.is_empty() {
+            return Ok(all);
+        }
+        self.scheduler
+            .set_progress(JobKind::Cleanup, JobProgress { done: 0, total });
+        let (clocks, view) = (self.clocks_of_peers().await, ring.layout().view());
+        for slice in slices {
+            let clock = common_clock(slice, ring.placement(slice).owners(), &clocks);
+            let known = clock.map(Arc::new).map(|clock| Known { view, clock });
+            all += match self.drain(slice, known).await {
+                Ok(drained) => drained,
+                Err(error) if failpoints::is_planted(PlantedBug::StopAtTheDamaged) => {
+                    return Err(error);
+                }
+                // A damaged slice holds up no other slice.
+                Err(error) => {
+                    tracing::warn!(%error, "cleanup could not read a slice");
+                    INCOMPLETE
+                }
+            };
+        }
+        Ok(all)
+    }
+
+    /// The slices of other owners that have records here, and the number of these records. The store decides until it has
+    /// shown none in this epoch. Then the trees do, since each seek passes all deleted records until they are compacted.
+    async fn foreign_slices(&self, ring: &Ring) -> Result<(Vec<SliceId>, u64), RequestError> {
+        let is_foreign = |slice: &SliceId| !ring.placement(*slice).owners().contains(&self.node);
+        let foreign: Vec<_> = ring.slices().filter(is_foreign).collect();
+        let was_drained = **self.published.drained_epoch.read() == ring.layout().view().epoch;
+        let (mut slices, mut records) = (Vec::new(), 0);
+        let read = self.shards.read_slices(&foreign).await?;
+        for (slice, sum, _) in read.into_iter().flat_map(|read| read.slices) {
+            let is_empty = was_drained && sum.map(Sum::short) == Some(Sum::EMPTY);
+            if !is_empty && self.has_records(slice).await.unwrap_or(true) {
+                slices.push(slice);
+                records += sum.map_or(0, |sum| u64::from(sum.records));
+            }
+        }
+        Ok((slices, records))
+    }
+
+    /// The slice clocks of the peers. A peer that does not reply proves nothing.
+    async fn clocks_of_peers(&self) -> BTreeMap<NodeId, SliceClocks> {
+        let clocks = self.peers.nodes().map(|node| async move {
+            let read = self.peers.call(node, SliceClocksQuery).await;
+            Some((node, read.ok()?.into_clocks()))
+        });
+        join_all(clocks).await.into_iter().flatten().collect()
+    }
+
+    async fn drain(&self, slice: SliceId, known: Option<Known>) -> Result<Delivered, RequestError> {
+        let ((mut from, until), mut all) = (StoredKey::range_of(slice), Delivered::default());
+        while let Ok(permit) = self.scheduler.admit(JobKind::Cleanup).await {
+            let size = permit.grant.size;
+            let read = self.reader.read(Range {
+                family: Family::Objects,
+                from,
+                until: until.clone(),
+                entries_max: size.into(),
+                bytes_max: RANGE_BYTES_MAX,
+            });
+            let entries = read.await?.entries;
+            let Some((last, _)) = entries.last() else {
+                return Ok(all);
+            };
+            from = successor(last);
+            let keys = entries
+                .iter()
+                .filter_map(|(key, _)| StoredKey::parse(key.clone()).ok());
+            // A hint for a node that is no owner goes to all owners.
+            let hints = keys.map(|key| HintKey {
+                owner: self.node,
+                key,
+            });
+            let mut report = self.hand_off_all(hints, known.as_ref(), size).await;
+            report.outcome.tried = u32::try_from(entries.len()).unwrap_or(u32::MAX);
+            report.delay_factor = self.config.move_rest_factor;
+            all += report.outcome;
+            permit.finish(report);
+        }
+        all += INCOMPLETE;
+        Ok(all)
+    }
+}

@@ -1,0 +1,206 @@
+//! The job `gc`: it turns the results of anti-entropy into the GC watermark, and purges the tombstones that the scrub
+//! finds below the watermark. `src/gc/` decides. A restart begins a new round.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix::{
+    Actor, ActorFutureExt, Context, Handler, Message, ResponseActFuture, ResponseFuture,
+    Supervised, WrapFuture,
+};
+use cartwheel::background::{Delivered, StepReport};
+use cartwheel::gc::{Collector, KeptTombstone, SliceClocks};
+use cartwheel::limits::RANGE_BYTES_MAX;
+use cartwheel::message::client::{
+    JobKind, RequestError, Tombstone, TombstoneDescription, TombstoneWait,
+};
+use cartwheel::node::NodeId;
+use cartwheel::repair::Exchanged;
+use cartwheel::replica::Action;
+use cartwheel::ring::Ring;
+use cartwheel::store::{Family, Range, StoredKey, successor};
+use cartwheel::time::Moment;
+use cartwheel::version::{Origin, Record};
+
+use super::context::NodeContext;
+use crate::bridge::Call;
+
+pub struct GcActor {
+    node: Arc<NodeContext>,
+    collector: Collector,
+}
+
+/// The result of an exchange of `AntiEntropyActor`, which has one at a time.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub(super) struct ExchangeEnded {
+    pub(super) peer: NodeId,
+    pub(super) began: Moment,
+    pub(super) exchanged: Exchanged,
+}
+
+/// What the scrub has found in a range.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub(super) struct Collect {
+    /// Records with a tombstone or superseded write ids below the watermark.
+    pub(super) keys: Vec<StoredKey>,
+    /// The origins that other records wait for.
+    pub(super) awaited: BTreeSet<Origin>,
+}
+
+impl GcActor {
+    pub fn new(node: Arc<NodeContext>) -> Self {
+        let grace = Duration::from_millis(node.config.write_life_ms.into());
+        let collector = Collector::new(node.node, grace);
+        Self { node, collector }
+    }
+
+    fn follow(&mut self) -> Arc<Ring> {
+        let ring = self.node.ring();
+        if self
+            .collector
+            .follow(&ring, self.node.members.current().list())
+        {
+            self.node.published.gc_watermark.replace(SliceClocks::new());
+        }
+        ring
+    }
+
+    fn report_wait(&self) {
+        let waits = self.collector.rounds.step_waits(self.node.now());
+        let waits_for = waits.first().map(|wait| match wait {
+            TombstoneWait::Comparison { peer } => format!("a repair exchange with {peer}"),
+            _ => "the GC grace period".to_owned(),
+        });
+        self.node.scheduler.set_wait(JobKind::Gc, waits_for);
+    }
+}
+
+impl Actor for GcActor {
+    type Context = Context<Self>;
+}
+
+impl Supervised for GcActor {
+    fn restarting(&mut self, _: &mut Self::Context) {
+        *self = Self::new(Arc::clone(&self.node));
+    }
+}
+
+impl Handler<ExchangeEnded> for GcActor {
+    type Result = ();
+
+    fn handle(&mut self, ended: ExchangeEnded, _: &mut Self::Context) {
+        let ring = self.follow();
+        if self.node.is_paused(JobKind::Gc) {
+            return;
+        }
+        if let Some(round) =
+            self.collector
+                .exchanged(&ring, ended.peer, ended.began, ended.exchanged)
+        {
+            self.node.join_clocks(&round.closed, &round.own_origins);
+            self.node.published.gc_watermark.replace(round.watermark);
+        }
+        self.report_wait();
+    }
+}
+
+impl Handler<Collect> for GcActor {
+    type Result = ResponseFuture<()>;
+
+    fn handle(
+        &mut self,
+        Collect { keys, awaited }: Collect,
+        _: &mut Self::Context,
+    ) -> Self::Result {
+        self.follow();
+        self.collector.await_origins(awaited);
+        Box::pin(Arc::clone(&self.node).purge(keys))
+    }
+}
+
+impl Handler<Call<Tombstone>> for GcActor {
+    type Result = ResponseActFuture<Self, Result<TombstoneDescription, RequestError>>;
+
+    fn handle(&mut self, Call(request): Call<Tombstone>, _: &mut Self::Context) -> Self::Result {
+        let node = Arc::clone(&self.node);
+        let tombstone = async move { node.tombstone(&request).await };
+        Box::pin(tombstone.into_actor(self).map(|tombstone, actor, _| {
+            actor.follow();
+            let (watermark, now) = (
+                actor.node.published.gc_watermark.current(),
+                actor.node.now(),
+            );
+            let waits = |kept| actor.collector.rounds.waits_of(&kept, &watermark, now);
+            Ok(TombstoneDescription {
+                node: actor.node.node,
+                waits_for: tombstone?.map(waits).unwrap_or_default(),
+            })
+        }))
+    }
+}
+
+impl NodeContext {
+    /// Purges tombstones and superseded write ids, unless their records have changed since. While GC is paused they stay,
+    /// and a later pass of the scrub finds them again.
+    async fn purge(self: Arc<Self>, keys: Vec<StoredKey>) {
+        if keys.is_empty() {
+            return;
+        }
+        let Ok(permit) = self.scheduler.admit(JobKind::Gc).await else {
+            return;
+        };
+        let watermark = self.published.gc_watermark.current();
+        let actions = keys.iter().filter_map(|key| {
+            let clock = Arc::clone(watermark.get(&key.slice())?);
+            Some((self.target(key.as_bytes().clone())?, Action::Forget(clock)))
+        });
+        let delivered = self.execute(actions.collect()).await;
+        permit.finish(StepReport {
+            outcome: Delivered {
+                tried: delivered,
+                delivered,
+            },
+            bytes: keys.iter().map(|key| key.as_bytes().len() as u64).sum(),
+            ..StepReport::default()
+        });
+    }
+
+    async fn tombstone(
+        &self,
+        Tombstone { bucket, key }: &Tombstone,
+    ) -> Result<Option<KeptTombstone>, RequestError> {
+        let ring = self.shards.unknown.buckets.ring_of(bucket).await?;
+        let target = ring.locate(bucket, key)?;
+        let (node, slice) = (self.node, target.stored.slice());
+        let record = self.stored_record(&target.stored).await?;
+        let record =
+            record.filter(|record| record.siblings() == 0 && target.owners().contains(&node));
+        let read = self.shards.read_slices(&[slice]).await?.into_iter();
+        let clock = read.flat_map(|read| read.slices).next();
+        Ok(record
+            .zip(clock)
+            .map(|(record, (.., clock))| KeptTombstone {
+                node,
+                others: ring.other_owners(slice, node),
+                slice,
+                clock,
+                history: record.history().clone(),
+            }))
+    }
+
+    /// The record of a key, unless it is corrupt.
+    async fn stored_record(&self, key: &StoredKey) -> Result<Option<Record>, RequestError> {
+        let range = Range {
+            family: Family::Objects,
+            from: key.as_bytes().clone(),
+            until: successor(key.as_bytes()),
+            entries_max: 1,
+            bytes_max: RANGE_BYTES_MAX,
+        };
+        let entry = self.reader.read(range).await?.entries.pop();
+        Ok(entry.and_then(|(_, record)| Record::decode(&record).ok()))
+    }
+}

@@ -1,0 +1,153 @@
+//! The jobs `rebuild` and `rebalance`: this node copies the slices that it lacks, by an exchange with each source in turn.
+//!
+//! After a restart the Merkle trees show what is left to copy.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix::{Actor, ActorFutureExt, AsyncContext, Context, Supervised, WrapFuture};
+use cartwheel::layout::Phase;
+use cartwheel::message::client::JobKind;
+use cartwheel::node::NodeId;
+use cartwheel::repair::Exchanged;
+use cartwheel::transfer::Takeover;
+
+use super::context::NodeContext;
+use super::exchange::ComparisonError;
+
+/// The longest time until the actor notices that it has something to copy.
+const IDLE_POLL: Duration = Duration::from_secs(1);
+
+/// The time between two exchanges of a rebalance.
+const REBALANCE_INTERVAL: Duration = Duration::from_millis(100);
+
+pub struct TransferActor {
+    node: Arc<NodeContext>,
+    rebalance: Takeover,
+    /// The kind and the source of the last exchange.
+    last: Option<(JobKind, NodeId)>,
+}
+
+/// What is left to copy.
+struct Task {
+    kind: JobKind,
+    sources: BTreeSet<NodeId>,
+    interval: Duration,
+}
+
+impl TransferActor {
+    pub fn new(node: Arc<NodeContext>) -> Self {
+        let (rebalance, last) = (Takeover::default(), None);
+        Self {
+            node,
+            rebalance,
+            last,
+        }
+    }
+
+    /// A rebuild also copies the slices that the node gains.
+    fn task(&self) -> Option<Task> {
+        let (ring, gossip) = (self.node.ring(), self.node.members.current());
+        if let Some(interval) = self.node.rebuild.pause() {
+            let sources = self.node.exchange_peers(&ring).into_iter().collect();
+            return Some(Task {
+                kind: JobKind::Rebuild,
+                sources,
+                interval,
+            });
+        }
+        let (list, node) = (gossip.list(), self.node.node);
+        let is_due = ring.layout().view().phase >= Phase::Copying;
+        (is_due && self.rebalance.missing(&ring, list, node) > 0).then(|| Task {
+            kind: JobKind::Rebalance,
+            sources: Takeover::sources(&ring, list, node),
+            interval: REBALANCE_INTERVAL,
+        })
+    }
+
+    fn exchange_later(&mut self, context: &mut Context<Self>) {
+        let task = self.task();
+        let has_ended =
+            |(kind, _): &mut (JobKind, _)| task.as_ref().is_none_or(|task| task.kind != *kind);
+        if let Some((kind, _)) = self.last.take_if(has_ended) {
+            self.node.scheduler.set_idle(kind);
+        }
+        let wait = task.map_or(IDLE_POLL, |task| task.interval);
+        context.run_later(wait.min(self.node.repair_interval()), Self::exchange);
+    }
+
+    fn exchange(&mut self, context: &mut Context<Self>) {
+        let task = self.task().filter(|task| !self.node.is_paused(task.kind));
+        let Some(Task { kind, sources, .. }) = task else {
+            return self.exchange_later(context);
+        };
+        let is_next = |source: &&NodeId| self.last.is_none_or(|(_, last)| **source > last);
+        let source = sources.iter().find(is_next).or(sources.first());
+        let source = source.copied().unwrap_or(self.node.node);
+        self.last = Some((kind, source));
+        let node = Arc::clone(&self.node);
+        let exchange = async move { node.compare(kind, source, None).await };
+        context.spawn(
+            exchange
+                .into_actor(self)
+                .map(move |outcome, actor, context| {
+                    match outcome {
+                        Ok((_, exchanged)) => actor.exchanged(source, &exchanged, context),
+                        Err(error) => actor.failed(kind, source, &error),
+                    }
+                    actor
+                        .node
+                        .published
+                        .rebalance
+                        .replace(actor.rebalance.clone());
+                    actor.exchange_later(context);
+                }),
+        );
+    }
+
+    fn exchanged(&mut self, source: NodeId, exchanged: &Exchanged, context: &mut Context<Self>) {
+        let (view, rebuild) = (self.node.ring().layout().view(), &self.node.rebuild);
+        self.rebalance.exchanged(source, view, exchanged);
+        rebuild.exchanged(source, exchanged);
+        rebuild.note_removed(self.node.members.current().list());
+        if exchanged.has_seen_all_slices(view) && rebuild.is_due() {
+            context.spawn(end_rebuild(Arc::clone(&self.node)).into_actor(self));
+        }
+    }
+
+    fn failed(&mut self, kind: JobKind, source: NodeId, error: &ComparisonError) {
+        // A source that was not asked may have the only copy of a write with a low w.
+        if !matches!(error, ComparisonError::Paused(_)) {
+            self.rebalance
+                .failed(source, self.node.ring().layout().view());
+            self.node
+                .scheduler
+                .set_wait(kind, Some(format!("{source}: {error}")));
+        }
+    }
+}
+
+/// Marks the store as complete. If that is not saved, the next exchange tries again.
+async fn end_rebuild(node: Arc<NodeContext>) {
+    if !node.rebuild.complete() {
+        return;
+    }
+    match node.save_mark().await {
+        Ok(()) => {
+            tracing::info!("the store has the data of the other owners");
+            node.rebuild.end();
+        }
+        Err(error) => tracing::warn!(%error, "could not mark the store as complete"),
+    }
+}
+
+impl Actor for TransferActor {
+    type Context = Context<Self>;
+
+    fn started(&mut self, context: &mut Self::Context) {
+        self.exchange_later(context);
+    }
+}
+
+impl Supervised for TransferActor {}

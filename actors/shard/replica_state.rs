@@ -1,0 +1,29 @@
+//! What safety rules of anti-entropy need to know of a replica. Unlike the stats, it must be published before each batch
+//! goes to the store.
+
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+use cartwheel::version::Origin;
+
+#[derive(Debug, Default)]
+pub struct ReplicaState {
+    origin: AtomicU64,
+    has_unwritten: AtomicBool,
+}
+
+impl ReplicaState {
+    pub(super) fn publish(&self, origin: Origin, has_unwritten: bool) {
+        self.origin.store(origin.0, Ordering::SeqCst);
+        self.has_unwritten.store(has_unwritten, Ordering::SeqCst);
+    }
+
+    /// The origin of the next dot, which changes whenever the replica may have lost a record.
+    pub fn origin(&self) -> Origin {
+        Origin(self.origin.load(Ordering::SeqCst))
+    }
+
+    /// Whether records wait for the store, which range reads don't show yet.
+    pub fn has_unwritten(&self) -> bool {
+        self.has_unwritten.load(Ordering::SeqCst)
+    }
+}

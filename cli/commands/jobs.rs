@@ -1,0 +1,158 @@
+//! `cartwheel jobs`.
+
+use std::num::NonZeroU64;
+use std::time::Duration;
+
+use cartwheel_client::{
+    Client, JobChange, JobDescription, JobKind, JobState, JobsDescription, NodeId,
+};
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use clap::{Args, Subcommand};
+use indicatif::HumanDuration;
+
+use crate::arguments::Target;
+use crate::connection;
+use crate::failure::Failure;
+use crate::members::{self, NodeReply};
+use crate::output::{self, Format};
+
+/// Show, pause or throttle background jobs
+///
+/// The jobs, by priority: rebuild (of a lost store), hints (hinted handoff), rebalance (after a join or a decommission),
+/// cleanup (of partitions that a node no longer owns), repair (anti-entropy), gc (tombstone GC), scrub (checksums).
+/// A pause or a rate limit holds on all nodes, also after restarts and on nodes that join later. Changing one needs a
+/// majority of the members.
+#[derive(Debug, Args)]
+pub struct Jobs {
+    #[command(subcommand)]
+    command: Option<Command>,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// Stop a kind of job after its current step
+    Pause(Kind),
+    /// Let a paused kind of job continue
+    Resume(Kind),
+    /// Limit the rate of a kind of job on each node
+    Throttle {
+        #[command(flatten)]
+        kind: Kind,
+        /// Bytes per second, such as 20MB, 512KiB or 1000; `off` removes the limit
+        #[arg(value_parser = rate)]
+        rate: JobChange,
+    },
+}
+
+#[derive(Debug, Args)]
+struct Kind {
+    /// The kind of job
+    #[arg(value_parser = kinds())]
+    kind: JobKind,
+}
+
+fn kinds() -> impl TypedValueParser<Value = JobKind> {
+    let named = |name: String| {
+        JobKind::ALL
+            .into_iter()
+            .find(|kind| kind.name() == name)
+            .ok_or("unknown job")
+    };
+    PossibleValuesParser::new(JobKind::ALL.map(JobKind::name)).try_map(named)
+}
+
+fn rate(word: &str) -> Result<JobChange, String> {
+    if word == "off" {
+        return Ok(JobChange::Unthrottle);
+    }
+    let bytes = word
+        .strip_suffix("/s")
+        .unwrap_or(word)
+        .parse::<bytesize::ByteSize>();
+    let bytes = bytes.map_err(|_| "expected bytes per second, such as 20MB, or `off`")?;
+    let limit = NonZeroU64::new(bytes.as_u64())
+        .ok_or("use `jobs pause` to stop a job, or `off` for no limit")?;
+    Ok(JobChange::Throttle(limit))
+}
+
+impl Jobs {
+    pub fn run(self, target: &Target, format: Option<Format>) -> Result<(), Failure> {
+        let change = self.command.map(|command| match command {
+            Command::Pause(Kind { kind }) => (kind, JobChange::Pause),
+            Command::Resume(Kind { kind }) => (kind, JobChange::Resume),
+            Command::Throttle { kind, rate } => (kind.kind, rate),
+        });
+        connection::block_on(async {
+            if let Some((kind, change)) = change {
+                let changed = target.connect().await?.change_jobs(kind, change).await;
+                changed.map_err(Failure::Write)?;
+            }
+            let mut members =
+                members::ask_each(target, async |client: Client| client.jobs().await).await?;
+            for node in members.iter_mut().flat_map(|member| &mut member.reply) {
+                node.jobs
+                    .retain(|job| change.is_none_or(|(kind, _)| job.kind == kind));
+            }
+            Ok(output::show(format, &members, |members| as_text(members))?)
+        })
+    }
+}
+
+const HEADINGS: [&str; 8] = [
+    "node",
+    "job",
+    "state",
+    "done",
+    "MB/s",
+    "limit",
+    "ETA",
+    "waits for",
+];
+
+fn as_text(members: &[NodeReply<JobsDescription>]) -> String {
+    let mut table = output::table(&HEADINGS);
+    for node in members.iter().flat_map(|member| &member.reply) {
+        table.add_rows(node.jobs.iter().map(|job| cells(node.node, job)));
+    }
+    let lines = [table.trim_fmt()]
+        .into_iter()
+        .chain(members.iter().filter_map(NodeReply::silence));
+    lines.collect::<Vec<_>>().join("\n")
+}
+
+fn cells(node: NodeId, job: &JobDescription) -> [String; HEADINGS.len()] {
+    let megabytes = |bytes: u64| format!("{:.2}", bytes as f64 / 1e6);
+    let or_dash = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
+    let is_active = job.state != JobState::Idle;
+    let percent = (job.done * 100)
+        .checked_div(job.total)
+        .filter(|_| is_active);
+    [
+        node.to_string(),
+        job.kind.to_string(),
+        format!("{:?}", job.state).to_lowercase(),
+        or_dash(percent.map(|percent| format!("{percent}%"))),
+        or_dash(is_active.then(|| megabytes(job.bytes_per_second))),
+        or_dash(job.limit.map(megabytes)),
+        or_dash(
+            job.eta_ms
+                .map(|eta| format!("{:#}", HumanDuration(Duration::from_millis(eta)))),
+        ),
+        or_dash(job.waits_for.clone()),
+    ]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_rate_has_a_unit_or_is_off() {
+        let limit = |bytes| Ok(JobChange::Throttle(NonZeroU64::new(bytes).unwrap()));
+        assert_eq!(rate("20MB/s"), limit(20_000_000));
+        assert_eq!(rate("512KiB"), limit(512 * 1024));
+        assert_eq!(rate("off"), Ok(JobChange::Unthrottle));
+        assert!(rate("0").unwrap_err().contains("jobs pause"));
+        assert!(rate("fast").is_err());
+    }
+}

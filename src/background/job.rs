@@ -1,0 +1,94 @@
+//! One kind of job as the scheduler sees it: its throttle, its rate limit and its progress.
+
+use std::num::NonZeroU64;
+use std::time::Duration;
+
+use super::{CopyPace, DeliveryRate, Foreground, StepReport};
+use crate::time::Moment;
+
+/// After so long without a step the throttle starts over, and assumes client load until it has measured none.
+const IDLE_AFTER: Duration = Duration::from_secs(5);
+
+/// What a job says of its current task.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct JobProgress {
+    /// Records that are done. The scheduler adds those of each step.
+    pub done: u64,
+    /// Zero if unknown.
+    pub total: u64,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Job {
+    pub(super) throttle: CopyPace,
+    pub(super) progress: JobProgress,
+    pub(super) waits_for: Option<String>,
+    pub(super) bytes: DeliveryRate,
+    records: DeliveryRate,
+    /// The client requests of the peers that its steps have met.
+    remote: Foreground,
+    last_step: Option<Moment>,
+    delay: Duration,
+    /// The bytes that the rate limit had not paid off at the last step (a leaky bucket).
+    debt: u64,
+}
+
+impl Job {
+    /// The time until the next step may begin.
+    pub(super) fn blocked_for(&self, limit: Option<NonZeroU64>, now: Moment) -> Duration {
+        let delay = self.delay.max(self.time_to_pay(limit));
+        delay.saturating_sub(self.idle_for(now))
+    }
+
+    /// Whether the rate limit blocks it, and not only the delay for clients.
+    pub(super) fn is_limited(&self, limit: Option<NonZeroU64>, now: Moment) -> bool {
+        self.time_to_pay(limit) > self.idle_for(now)
+    }
+
+    pub(super) fn idle_for(&self, now: Moment) -> Duration {
+        self.last_step.map_or(Duration::MAX, |last| now.since(last))
+    }
+
+    pub(super) fn is_under_load(&self, now: Moment) -> bool {
+        self.idle_for(now) < IDLE_AFTER && self.throttle.is_under_load()
+    }
+
+    fn time_to_pay(&self, limit: Option<NonZeroU64>) -> Duration {
+        let micros = limit.map_or(0, |limit| self.debt.saturating_mul(1_000_000) / limit);
+        Duration::from_micros(micros)
+    }
+
+    pub(super) fn begin_step(&mut self, now: Moment) {
+        if self.idle_for(now) >= IDLE_AFTER {
+            self.throttle = CopyPace::default();
+        }
+    }
+
+    /// `local` counts the client requests of this node since its start.
+    pub(super) fn end_step(
+        &mut self,
+        step: &StepReport,
+        took: Duration,
+        mut local: Foreground,
+        limit: Option<NonZeroU64>,
+        now: Moment,
+    ) {
+        self.remote += step.remote;
+        local += self.remote;
+        self.delay = self.throttle.observe(step, took, local, now);
+        let unpaid = self.time_to_pay(limit).saturating_sub(self.idle_for(now));
+        let unpaid = unpaid.as_secs_f64() * limit.map_or(0, NonZeroU64::get) as f64;
+        self.debt = unpaid as u64 + step.bytes;
+        self.last_step = Some(now);
+        let records = u64::from(step.outcome.delivered);
+        self.progress.done += records;
+        self.records.add(records, now);
+        self.bytes.add(step.bytes, now);
+    }
+
+    pub(super) fn eta_ms(&self, now: Moment) -> Option<u64> {
+        let left = self.progress.total.checked_sub(self.progress.done)?;
+        let eta = (left * 1000).checked_div(self.records.per_second(now));
+        eta.filter(|_| left > 0)
+    }
+}

@@ -1,0 +1,16 @@
+//! Cluster metadata: the part of a layout that operators change without moving data (decision 75).
+
+use serde::{Deserialize, Serialize};
+
+use crate::background::JobSettings;
+use crate::bucket::Bucket;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Metadata {
+    /// The number of changes since the cluster was founded. The higher revision wins, whatever it contains.
+    pub revision: u32,
+    /// All buckets but the default one, in the order of their creation.
+    pub buckets: Vec<Bucket>,
+    /// Pauses and rate limits of background jobs.
+    pub jobs: JobSettings,
+}

@@ -1,0 +1,115 @@
+//! The background jobs of a node, and the commands that pause and throttle them.
+
+use std::fmt;
+use std::num::NonZeroU64;
+
+use serde::{Deserialize, Serialize};
+
+use crate::node::NodeId;
+
+/// A kind of background work, in the order of priority.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum JobKind {
+    /// Copies all slices to a store that is new or has lost data.
+    Rebuild,
+    /// Hinted handoff: delivers the writes that owners have missed.
+    Hints,
+    /// Copies the slices that a node gains in a layout change.
+    Rebalance,
+    /// Drains the slices that a node no longer owns.
+    Cleanup,
+    /// Anti-entropy between owners.
+    Repair,
+    /// Tombstone GC.
+    Gc,
+    /// Verifies the checksums of all records, and finds tombstones for GC.
+    Scrub,
+}
+
+impl JobKind {
+    pub const ALL: [Self; 7] = [
+        Self::Rebuild,
+        Self::Hints,
+        Self::Rebalance,
+        Self::Cleanup,
+        Self::Repair,
+        Self::Gc,
+        Self::Scrub,
+    ];
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Rebuild => "rebuild",
+            Self::Hints => "hints",
+            Self::Rebalance => "rebalance",
+            Self::Cleanup => "cleanup",
+            Self::Repair => "repair",
+            Self::Gc => "gc",
+            Self::Scrub => "scrub",
+        }
+    }
+}
+
+impl fmt::Display for JobKind {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str(self.name())
+    }
+}
+
+/// Requests the jobs of one node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Jobs;
+
+/// Changes a kind of job on all nodes, present and future. It needs a majority of the members.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JobsChange {
+    pub kind: JobKind,
+    pub change: JobChange,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum JobChange {
+    /// No further step begins.
+    Pause,
+    Resume,
+    /// Limits the job to so many bytes per second on each node.
+    Throttle(NonZeroU64),
+    /// Removes the limit. The scrub returns to its configured rate.
+    Unthrottle,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JobsDescription {
+    pub node: NodeId,
+    /// One entry for each kind.
+    pub jobs: Vec<JobDescription>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JobDescription {
+    pub kind: JobKind,
+    pub state: JobState,
+    /// Records of the current task that are done.
+    pub done: u64,
+    /// All records of the current task, estimated; zero if unknown.
+    pub total: u64,
+    /// The mean of the last ten seconds.
+    pub bytes_per_second: u64,
+    /// The rate limit in bytes per second.
+    pub limit: Option<u64>,
+    /// Milliseconds until the task is done at the current rate.
+    pub eta_ms: Option<u64>,
+    /// What the job waits for, as text for operators.
+    pub waits_for: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum JobState {
+    Idle,
+    Running,
+    /// Slowed by its rate limit, by client requests, or by jobs of higher priority.
+    Throttled,
+    /// Blocked by another node or a timer.
+    Waiting,
+    Paused,
+}

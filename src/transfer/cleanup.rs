@@ -1,0 +1,66 @@
+//! When a node drains the slices that it no longer owns, and when it counts as drained (REPLICATION.md, section 9).
+
+use crate::background::Delivered;
+use crate::layout::{Phase, View};
+
+#[derive(Debug, Default)]
+pub struct Cleanup {
+    /// The view of the last pass, if that delivered all records that it found.
+    done: Option<View>,
+}
+
+impl Cleanup {
+    /// A pass is due after each layout change. Records that arrive later come from nodes with an older layout, and can't
+    /// be told from the records of a fallback: a member with hints waits until it has none.
+    pub fn is_due(&self, view: View, is_member: bool, has_hints: bool) -> bool {
+        let has_changed = view.epoch > 1 && view.phase == Phase::Settled;
+        has_changed && (self.done != Some(view) || !(is_member && has_hints))
+    }
+
+    /// Returns the epoch in which the node is drained, or 0. Only a pass that finds no record proves that.
+    pub fn passed(&mut self, view: View, pass: Delivered) -> u64 {
+        self.done = (pass.tried == pass.delivered).then_some(view);
+        if pass.tried == 0 { view.epoch } else { 0 }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const VIEW: View = View {
+        epoch: 2,
+        phase: Phase::Settled,
+    };
+
+    fn pass(tried: u32, delivered: u32) -> Delivered {
+        Delivered { tried, delivered }
+    }
+
+    #[test]
+    fn only_an_empty_pass_proves_a_node_drained() {
+        let passes = [pass(2, 1), pass(1, 1), pass(0, 0)];
+        assert_eq!(
+            passes.map(|pass| Cleanup::default().passed(VIEW, pass)),
+            [0, 0, 2]
+        );
+    }
+
+    #[test]
+    fn a_fallback_keeps_its_records_after_one_complete_pass() {
+        let mut cleanup = Cleanup::default();
+        assert!(!cleanup.is_due(
+            View {
+                phase: Phase::Closing,
+                ..VIEW
+            },
+            true,
+            false
+        ));
+        cleanup.passed(VIEW, pass(2, 1));
+        assert!(cleanup.is_due(VIEW, true, true));
+        cleanup.passed(VIEW, pass(1, 1));
+        assert!(!cleanup.is_due(VIEW, true, true));
+        assert!(cleanup.is_due(VIEW, false, true) && cleanup.is_due(VIEW, true, false));
+    }
+}

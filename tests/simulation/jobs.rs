@@ -1,0 +1,100 @@
+//! Pauses and rate limits of background jobs.
+
+use std::num::NonZeroU64;
+
+use cartwheel::layout::Phase;
+use cartwheel::membership::MemberState;
+use cartwheel::message::client::MemberChange;
+use cartwheel_client::{
+    BucketPolicy, Client, JobChange, JobDescription, JobKind, JobState, NodeId, PutItem,
+};
+use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, secs};
+
+const FILES: u64 = 400;
+const FILE_BYTES: usize = 1000;
+const LIMIT: u64 = 40_000;
+
+async fn job(client: &Client, kind: JobKind) -> Result<JobDescription, cartwheel_client::Error> {
+    Ok(client.jobs().await?.jobs.remove(kind as usize))
+}
+
+async fn fill(client: &Client) -> ClientResult {
+    let name = "files".to_owned();
+    client
+        .create_bucket(BucketPolicy {
+            name,
+            ..BucketPolicy::default_bucket(3)
+        })
+        .await?;
+    for first in (0..FILES).step_by(50) {
+        let puts =
+            (first..first + 50).map(|key| PutItem::new(key.to_string(), vec![7; FILE_BYTES]));
+        for outcome in client.bucket("files").put_batch(puts).send().await {
+            outcome?;
+        }
+    }
+    Ok(())
+}
+
+async fn operate(cluster: Cluster) -> ClientResult {
+    cluster.until(secs(3)).await;
+    let old = cluster.client_of([1], 0).await;
+    let old = old.unrecorded();
+    fill(old).await?;
+    old.change_jobs(JobKind::Rebalance, JobChange::Pause)
+        .await?;
+    cluster.until(secs(12)).await;
+    let (node, state) = (NodeId(2), MemberState::Active);
+    old.change_member(MemberChange { node, state }).await?;
+    old.commit_layout().await?;
+
+    cluster.until(secs(30)).await;
+    let new = cluster.client_of([2], 0).await;
+    let new = new.unrecorded();
+    assert_eq!(old.cluster().await?.view.phase, Phase::Copying);
+    assert_eq!(job(new, JobKind::Rebalance).await?.state, JobState::Paused);
+    assert_eq!(
+        new.repair().await?.peers[0].received,
+        0,
+        "repair has copied"
+    );
+    assert_ne!(job(new, JobKind::Repair).await?.state, JobState::Paused);
+
+    let limit = JobChange::Throttle(NonZeroU64::new(LIMIT).unwrap());
+    old.change_jobs(JobKind::Rebalance, limit).await?;
+    old.change_jobs(JobKind::Rebalance, JobChange::Resume)
+        .await?;
+    cluster.until(secs(35)).await;
+    let copy = job(new, JobKind::Rebalance).await?;
+    assert_eq!(
+        (copy.state, copy.total),
+        (JobState::Throttled, FILES),
+        "{copy:?}"
+    );
+    assert!((FILES / 4..FILES * 3 / 4).contains(&copy.done), "{copy:?}");
+    cluster.until(secs(55)).await;
+    assert_eq!(old.cluster().await?.view.phase, Phase::Settled);
+    assert_eq!(job(new, JobKind::Rebalance).await?.state, JobState::Idle);
+    Ok(())
+}
+
+#[test]
+fn a_pause_survives_restarts_and_holds_for_a_joiner_and_a_limit_slows_the_rebalance() {
+    Simulation::from_seed(1)
+        .named("a paused and throttled rebalance")
+        .nodes(1)
+        .joining(1)
+        .configure(|config| {
+            config.ring.partitions = 8;
+            config.gossip.round_ms = 200;
+            config.repair.compare_round_ms = 1000;
+        })
+        .client("operator", operate)
+        .at(secs(6), Fault::Crash(vec![1]))
+        .at(secs(7), Fault::Restart(vec![1]))
+        .at(secs(20), Fault::Crash(vec![1, 2]))
+        .at(secs(21), Fault::Restart(vec![1, 2]))
+        .at_most(secs(100))
+        .run()
+        .assert_clean();
+}
