@@ -67,7 +67,7 @@ drill: measure ## real processes in network namespaces, under load and faults: D
 	@$(TARGET)/measure/drill --program $(TARGET)/measure/cartwheel $(DRILL)
 
 sim: ## simulated clusters: RUNS=1000 seeds of each kind, FROM=101, or SEED=7 with all that happens in it; KIND=bad-disks
-	cargo run --quiet --profile measure -p cartwheel-simulation --bin campaign -- $(if $(SEED),--seed $(SEED),--runs $(or $(RUNS),100) --from $(or $(FROM),1)) $(if $(KIND),--kind $(KIND))
+	cargo run --quiet --profile simulation -p cartwheel-simulation --bin campaign -- $(if $(SEED),--seed $(SEED),--runs $(or $(RUNS),100) --from $(or $(FROM),1)) $(if $(KIND),--kind $(KIND))
 
 sim-cases: setup ## the directed scenarios under more seeds: RUNS=5; ONLY=hints takes the tests with that word
 	CARTWHEEL_SEEDS=$(or $(RUNS),5) cargo test $(TESTED) --test simulation --test simulated $(ONLY)

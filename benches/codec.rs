@@ -60,6 +60,7 @@ fn answers(criterion: &mut Criterion) {
     let got = Got {
         values: vec![value],
         context: vec![7; 40].into(),
+        from_fallbacks: false,
         explain: None,
     };
     let mut group = criterion.benchmark_group("64 answers");

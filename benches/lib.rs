@@ -9,7 +9,9 @@ use cartwheel::message::frame::{Flags, Frame};
 use cartwheel::message::replica::{Address, ReplicaPut, ReplicaPutItem};
 use cartwheel::message::{self, Message};
 use cartwheel::node::OperationId;
-use cartwheel::version::{ConflictRule, Dot, Origin, Record, RequestId, Stamp, Value, Version};
+use cartwheel::version::{
+    ConflictRule, Dot, Extras, Origin, Record, RequestId, Stamp, Value, Version,
+};
 
 /// How many items a batch has: what a busy session finds in its socket at once.
 pub const BATCH: u32 = 64;
@@ -73,6 +75,7 @@ impl Shape {
 pub fn version(number: u64, counter: u64) -> Version {
     Version {
         aliases: Vec::new(),
+        extras: Extras::default(),
         repeated: false,
         dot: Dot {
             origin: origin(number),

@@ -75,6 +75,9 @@ fn on_refusal(refusal: &RequestError) -> Option<String> {
         RequestError::TooManyConnections { .. } => {
             "Try another node with --endpoint, close unused clients, or raise clients.connections_max on this node."
         }
+        RequestError::NoOwnerReplied { .. } => {
+            "Find the nodes that are down with `cartwheel status`. With --notfound-ok the key reads as absent, and can be written meanwhile."
+        }
         RequestError::OwnersDown { .. } => {
             "Find the nodes that are down with `cartwheel status`, and retry when they are up. Nodes that never come back can be given up: see `cartwheel cluster remove --help`."
         }

@@ -74,6 +74,9 @@ struct ReadNumbers {
     /// Number of replies to a read that must come from owners
     #[arg(long, value_name = "NUMBER", value_parser = quorum_number())]
     pr: Option<u8>,
+    /// Accept "not found" while no owner of the key replies, although the key may exist
+    #[arg(long)]
+    notfound_ok: bool,
 }
 
 /// Quorum numbers that override the bucket's for one write.
@@ -108,10 +111,21 @@ macro_rules! with_numbers {
     }};
 }
 
+impl ReadNumbers {
+    fn allow(&self, request: Get) -> Get {
+        if self.notfound_ok {
+            request.notfound_ok()
+        } else {
+            request
+        }
+    }
+}
+
 impl ReadOptions {
     /// Adds these options to a read.
     pub fn read(&self, request: Get) -> Get {
-        with_numbers!(request, self, numbers, r, pr).context(self.seen.context())
+        with_numbers!(self.numbers.allow(request), self, numbers, r, pr)
+            .context(self.seen.context())
     }
 }
 
@@ -130,7 +144,8 @@ impl RequestOptions {
 
     /// Adds these options to a read.
     pub fn read(&self, request: Get) -> Get {
-        with_numbers!(request, self, of_reads, r, pr).context(self.seen.context())
+        with_numbers!(self.of_reads.allow(request), self, of_reads, r, pr)
+            .context(self.seen.context())
     }
 
     /// Adds these options to a put.

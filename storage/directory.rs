@@ -15,8 +15,9 @@ const CURRENT_FILE: &str = "CURRENT";
 
 /// Files that may exist before the database: our lock, the directory of a new ext4 volume, and the files
 /// that RocksDB writes before `CURRENT`.
-const BEFORE_CREATION: [&str; 7] = [
+const BEFORE_CREATION: [&str; 8] = [
     LOCK_FILE,
+    crate::format::PREFIX,
     "lost+found",
     "LOCK",
     "LOG",

@@ -17,6 +17,7 @@ mod directory;
 mod disk_watch;
 mod engine;
 mod file_system;
+mod format;
 mod health;
 mod journal;
 mod library;

@@ -56,7 +56,7 @@ pub enum OpenError {
         conflict: SettingConflict,
     },
     /// It was written by a version with another format.
-    #[error("{} has format {found}, but this version reads only format {supported}", path.display())]
+    #[error("{} has format {found}, but this version reads only format {supported}: start the version that wrote it", path.display())]
     UnknownFormat {
         /// The store's directory.
         path: PathBuf,

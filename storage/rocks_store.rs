@@ -1,18 +1,17 @@
 //! The store handle: opening, reads, submissions, closing.
 
-use std::io;
-use std::mem;
 use std::path::PathBuf;
 use std::sync::mpsc::{SendError, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::thread::{self, JoinHandle};
+use std::{io, mem};
 
 use bytes::Bytes;
 use cartwheel::fixed_settings::FixedSettings;
 use cartwheel::node::{ClusterId, NodeId, ShardId, StoreId};
 use cartwheel::store::{
-    Committer, CompletionSink, Family, Identity, Peek, Range, ReplicaStore, Sinks, StoreError,
-    Submission, Ticket,
+    Committer, CompletionSink, DiskUsage, Family, Identity, Peek, Range, ReplicaStore, Sinks,
+    StoreError, Submission, Ticket,
 };
 
 use crate::commit::{COMMIT_QUEUE_MAX, Command, Committing, Queued};
@@ -22,8 +21,7 @@ use crate::health::Health;
 use crate::library::Library;
 use crate::readers::{LOADS_TOGETHER, Load, READ_QUEUE_MAX, READERS, Reader, Request, Wanted};
 use crate::tuning::Resources;
-use crate::{OpenError, creation, directory, loss, reclaim};
-use cartwheel::store::DiskUsage;
+use crate::{OpenError, creation, directory, format, loss, reclaim};
 
 /// The cause of failure after a thread has panicked.
 const THREAD_ENDED: &str = "a thread of the store has ended";
@@ -81,6 +79,7 @@ impl RocksStore {
             cluster: options.cluster,
         };
         let path = options.path;
+        format::check(&path)?;
         let lock = directory::take(&path)?;
         let disk = DiskWatch::open(&path, options.reserve_bytes);
         let disk = disk.map_err(|source| OpenError::Io {
@@ -97,6 +96,7 @@ impl RocksStore {
         let engine = Engine::open(&path, resources, extensions, lock, accept)?;
         let engine = Arc::new(engine);
         let identity = creation::identity(&engine, &path, wanted, &options.settings)?;
+        format::record(&path)?;
         if engine.has_lost() {
             let noted = loss::note(&engine, options.settings.partitions);
             noted.map_err(|source| OpenError::Failed {

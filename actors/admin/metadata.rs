@@ -64,7 +64,7 @@ impl MetadataAdmin {
         // An outdated layout may already have the wanted setting.
         self.source.ask_all().await?;
         self.revise(wait, |ring| Ok(ring.with_jobs(change))).await?;
-        let jobs = self.layouts.peers.call(self.layouts.node, Jobs).await;
+        let jobs = self.layouts.peers.call(self.layouts.node, Jobs {}).await;
         jobs.map_err(CallError::into_refusal)
     }
 

@@ -11,9 +11,9 @@ use cartwheel::failure::{Look, Silence};
 use cartwheel::limits::CHUNK_LEN;
 use cartwheel::message::client::RequestError;
 use cartwheel::message::frame::{Flags, Frame, HEADER_LEN};
-use cartwheel::message::hello::{Hello, Speaker, Welcome};
+use cartwheel::message::hello::{Hello, PROTOCOL_VERSIONS, Speaker, Welcome};
 use cartwheel::message::replica::{Forward, ReplicaGet, ReplicaPut};
-use cartwheel::message::{DecodeError, Kind, Message, decode, encode};
+use cartwheel::message::{DecodeError, Kind, Message, decode, encode, encode_as};
 use cartwheel::node::NodeId;
 use tokio::io::{AsyncWriteExt, ReadHalf};
 
@@ -174,6 +174,7 @@ impl LinkTask {
         let mut stream = network.connect(address.to_owned()).await?;
         let own = &self.link.identity;
         let hello = Hello {
+            versions: PROTOCOL_VERSIONS,
             cluster: Some(own.cluster.0.to_be_bytes().to_vec()),
             speaker: Speaker::Node {
                 node: own.node,
@@ -188,7 +189,7 @@ impl LinkTask {
             credentials: Vec::new(),
         };
         let mut bytes = bytes::BytesMut::new();
-        request_frame(Hello::KIND, 1, 0, encode(&hello)).encode(&mut bytes);
+        request_frame(Hello::KIND, 1, 0, encode_as(Hello::KIND, &hello)).encode(&mut bytes);
         stream.write_all(&bytes).await?;
         let mut reader = FrameReader::from_node(&mut stream, LINK_FRAME_LEN_MAX);
         // The peer sends nothing behind its welcome before the first request.

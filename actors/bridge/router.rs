@@ -8,7 +8,7 @@ use std::time::Duration;
 use actix::{Actor, Addr, Context, Handler};
 use bytes::Bytes;
 use cartwheel::message::client::RequestError;
-use cartwheel::message::{Kind, Message, decode, encode};
+use cartwheel::message::{Kind, Message, decode, encode, encode_as};
 use cartwheel::node::NodeId;
 use futures::future::LocalBoxFuture;
 
@@ -163,7 +163,7 @@ where
             Ok(message) => {
                 let len = Some(body.len());
                 let reply = (self.handle)(message, Delivery { len, wait });
-                Box::pin(async move { Ok(encode(&reply.await?)) })
+                Box::pin(async move { Ok(encode_as(kind, &reply.await?)) })
             }
             Err(error) => {
                 let (kind, cause) = (kind.0, error.cause);

@@ -8,8 +8,8 @@ use cartwheel::limits::CLIENT_FRAME_LEN_MAX;
 use cartwheel::membership::MemberState;
 use cartwheel::message::client::{Cluster, ClusterDescription, RequestError};
 use cartwheel::message::frame::Frame;
-use cartwheel::message::hello::{Hello, Speaker, Welcome};
-use cartwheel::message::{DecodeError, Message, decode, encode};
+use cartwheel::message::hello::{Hello, PROTOCOL_VERSIONS, Speaker, Welcome};
+use cartwheel::message::{DecodeError, Message, decode, encode, encode_as};
 use cartwheel::node::{ClusterId, NodeId};
 use tokio::io::{AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::time::{sleep, timeout};
@@ -81,12 +81,13 @@ impl Seed {
         let (read, mut write) = tokio::io::split(stream);
         let mut reader = FrameReader::from_node(read, CLIENT_FRAME_LEN_MAX);
         let hello = Hello {
+            versions: PROTOCOL_VERSIONS,
             cluster: Some(self.cluster.0.to_be_bytes().to_vec()),
             speaker: Speaker::Client(self.node.to_string()),
             credentials: Vec::new(),
         };
         let _: Welcome = exchange(&mut write, &mut reader, &hello).await?;
-        exchange(&mut write, &mut reader, &Cluster).await
+        exchange(&mut write, &mut reader, &Cluster {}).await
     }
 }
 
@@ -97,7 +98,7 @@ async fn exchange<M: Message>(
 ) -> Result<M::Reply, SeedError> {
     let remaining = u32::try_from(REPLY_TIMEOUT.as_millis()).unwrap_or(u32::MAX);
     let mut bytes = BytesMut::new();
-    request_frame(M::KIND, 1, remaining, encode(request)).encode(&mut bytes);
+    request_frame(M::KIND, 1, remaining, encode_as(M::KIND, request)).encode(&mut bytes);
     write.write_all(&bytes).await?;
     let mut replies = Vec::new();
     reader.frames(&mut replies).await?;

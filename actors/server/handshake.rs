@@ -9,7 +9,7 @@ use cartwheel::limits::{CLIENT_FRAME_LEN_MAX, SESSION_REQUESTS_MAX};
 use cartwheel::message::client::RequestError;
 use cartwheel::message::frame::Frame;
 use cartwheel::message::hello::{Hello, Speaker, Welcome};
-use cartwheel::message::{Message, encode};
+use cartwheel::message::{Message, encode, encode_as};
 use cartwheel::node::{IncarnationId, NodeId};
 use tokio::io::{AsyncWriteExt, ReadHalf, WriteHalf};
 
@@ -74,21 +74,24 @@ async fn shake_hands(services: &Services, mut reader: Reader, door: Door) -> Han
         Err(error) => return Handshake::Refused(reader, last_frame(bad_frame(&error))),
     };
     let refusal = |error| reply_frame(Hello::KIND, first.call, Err(error));
+    let (speaker, version) = match check_hello(services, &first, door) {
+        Ok(checked) => checked,
+        Err(error) => return Handshake::Refused(reader, refusal(error)),
+    };
     let welcome = |peer| {
-        let welcome = encode(&welcome(services, peer));
+        let welcome = encode_as(Hello::KIND, &welcome(services, peer, version));
         reply_frame(Hello::KIND, first.call, Ok(welcome))
     };
-    match check_hello(services, &first, door) {
-        Err(error) => Handshake::Refused(reader, refusal(error)),
-        Ok(Speaker::Client(_)) => Handshake::Client(reader, welcome(None)),
-        Ok(Speaker::Node {
+    match speaker {
+        Speaker::Client(_) => Handshake::Client(reader, welcome(None)),
+        Speaker::Node {
             node: peer,
             incarnation,
             address,
             state,
             remembered,
             ..
-        }) => match check_duplicate(services, peer, incarnation, address).await {
+        } => match check_duplicate(services, peer, incarnation, address).await {
             Err(error) => Handshake::Refused(reader, refusal(error)),
             Ok(()) => {
                 services.rebuild.heard(peer, state);
@@ -100,7 +103,11 @@ async fn shake_hands(services: &Services, mut reader: Reader, door: Door) -> Han
     }
 }
 
-fn check_hello(services: &Services, first: &Frame, door: Door) -> Result<Speaker, RequestError> {
+fn check_hello(
+    services: &Services,
+    first: &Frame,
+    door: Door,
+) -> Result<(Speaker, u16), RequestError> {
     let (ring, gossip) = (services.shards.ring.current(), services.members.current());
     let check = HandshakeCheck {
         node: services.identity.node,
@@ -141,9 +148,10 @@ async fn check_duplicate(
 }
 
 /// The reply to a client, or to a peer.
-fn welcome(services: &Services, peer: Option<NodeId>) -> Welcome {
+fn welcome(services: &Services, peer: Option<NodeId>, version: u16) -> Welcome {
     let identity = &services.identity;
     Welcome {
+        version,
         cluster: identity.cluster.0.to_be_bytes().to_vec(),
         node: identity.node,
         store: identity.store,

@@ -132,7 +132,7 @@ async fn ask(seeds: &str, asking: Asking) -> Result<FoundingDescription, Failure
 
 async fn ask_once(seeds: &str) -> Result<FoundingDescription, Error> {
     let client = Client::builder().endpoints(listed(seeds)).build().await?;
-    client.ask(&Founding).await
+    client.ask(&Founding {}).await
 }
 
 fn is_unanswered(asked: &Result<FoundingDescription, Error>) -> bool {

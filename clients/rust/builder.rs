@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cartwheel::entropy::Entropy;
 use cartwheel::limits::CLIENT_NAME_LEN_MAX;
-use cartwheel::message::hello::{Hello, Speaker};
+use cartwheel::message::hello::{Hello, PROTOCOL_VERSIONS, Speaker};
 use cartwheel::node::ClusterId;
 
 use crate::client::Client;
@@ -187,6 +187,7 @@ impl ClientBuilder {
 fn hello(mut name: String, cluster: Option<ClusterId>) -> Hello {
     name.truncate(name.floor_char_boundary(CLIENT_NAME_LEN_MAX));
     Hello {
+        versions: PROTOCOL_VERSIONS,
         cluster: cluster.map(|cluster| cluster.0.to_be_bytes().to_vec()),
         speaker: Speaker::Client(name),
         credentials: Vec::new(),

@@ -52,39 +52,39 @@ impl Client {
 
     /// Lists all buckets.
     pub async fn buckets(&self) -> Result<Vec<BucketPolicy>, Error> {
-        let buckets = self.ask(&BucketList).await?.into_iter();
+        let buckets = self.ask(&BucketList {}).await?.into_iter();
         Ok(buckets.map(|description| description.bucket).collect())
     }
 
     /// Returns the status of one of the nodes. For a specific node, build a client with only its
     /// endpoint.
     pub async fn status(&self) -> Result<StatusDescription, Error> {
-        self.ask(&Status).await
+        self.ask(&Status {}).await
     }
 
     /// Returns the hints that one of the nodes keeps for other owners.
     pub async fn hints(&self) -> Result<HintsDescription, Error> {
-        self.ask(&Hints).await
+        self.ask(&Hints {}).await
     }
 
     /// Returns the counters of one of the nodes, since its start.
     pub async fn counters(&self) -> Result<CountersDescription, Error> {
-        self.ask(&Counters).await
+        self.ask(&Counters {}).await
     }
 
     /// Returns the state of anti-entropy on one of the nodes.
     pub async fn repair(&self) -> Result<RepairDescription, Error> {
-        self.ask(&Repair).await
+        self.ask(&Repair {}).await
     }
 
     /// Starts an anti-entropy exchange of one of the nodes with each of its peers.
     pub async fn repair_now(&self) -> Result<RepairDescription, Error> {
-        self.ask(&RepairNow).await
+        self.ask(&RepairNow {}).await
     }
 
     /// Returns the background jobs of one of the nodes.
     pub async fn jobs(&self) -> Result<JobsDescription, Error> {
-        self.ask(&Jobs).await
+        self.ask(&Jobs {}).await
     }
 
     /// Pauses, resumes or throttles a kind of job on all nodes, also after restarts and on nodes that join later. A
@@ -99,12 +99,12 @@ impl Client {
 
     /// Returns the members and the owners of the partitions, as one of the nodes knows them.
     pub async fn ring(&self) -> Result<RingDescription, Error> {
-        self.ask(&Ring).await
+        self.ask(&Ring {}).await
     }
 
     /// Returns the members and the progress of a layout change, as one of the nodes knows them.
     pub async fn cluster(&self) -> Result<ClusterDescription, Error> {
-        self.ask(&Cluster).await
+        self.ask(&Cluster {}).await
     }
 
     /// Stages a join or a decommission for the next layout, or force-removes a member at once.
@@ -119,7 +119,7 @@ impl Client {
 
     /// Returns the last layout changes, the oldest first.
     pub async fn layout_history(&self) -> Result<Vec<EpochRecord>, Error> {
-        self.ask(&LayoutHistory).await
+        self.ask(&LayoutHistory {}).await
     }
 
     /// Returns what the next layout would change.
@@ -141,7 +141,7 @@ impl Client {
     /// Cancels the open layout change: the old owners keep the data. It is refused once reads may have turned to the
     /// new owners, and while fewer than half of the old members reply.
     pub async fn cancel_layout(&self) -> Result<ClusterDescription, Error> {
-        self.ask(&LayoutCancel).await
+        self.ask(&LayoutCancel {}).await
     }
 
     /// Commits the next layout, which starts a rebalance. It is refused if a node that gains partitions is down,

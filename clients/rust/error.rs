@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use cartwheel::message::client::RequestError;
 
+use crate::ErrorKind;
 use crate::attempt::{Attempt, AttemptError, Listed};
 use crate::connection_error::{BadAnswer, ConnectionError};
 
@@ -85,6 +86,19 @@ impl Error {
     /// have. After `true`, read the key or write again: at worst the value becomes a sibling of itself.
     pub fn outcome_is_unknown(&self) -> bool {
         Attempt::any_in_doubt(self.attempts())
+    }
+
+    /// What the caller should do. The client has already retried within the deadline.
+    pub fn kind(&self) -> ErrorKind {
+        match self {
+            _ if self.outcome_is_unknown() => ErrorKind::OutcomeUnknown,
+            // A read has no outcome.
+            Self::Refused { refusal, .. } if refusal.leaves_the_outcome_open() => ErrorKind::Retry,
+            Self::Refused { refusal, .. } => refusal.kind(),
+            Self::Unreachable { .. } | Self::TimedOut { .. } | Self::NoEntropy => ErrorKind::Retry,
+            Self::BadAnswer { .. } => ErrorKind::RetryElsewhere,
+            Self::RequestTooLong { .. } | Self::NoEndpoints => ErrorKind::FixRequest,
+        }
     }
 
     /// The refusal of the node, if that ended the request.

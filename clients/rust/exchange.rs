@@ -7,7 +7,7 @@ use bytes::Bytes;
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::message::client::RequestError;
 use cartwheel::message::frame::{Flags, Frame};
-use cartwheel::message::{Kind, Message, decode, encode};
+use cartwheel::message::{Kind, Message, decode, encode, encode_as};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -98,7 +98,7 @@ impl Exchange {
         let effect = Effect::of(M::KIND);
         let attempts = Attempts::new(&self.settings, effect, repeated, time);
         let (frame, route) = self
-            .send(M::KIND, encode(message), owners, attempts)
+            .send(M::KIND, encode_as(M::KIND, message), owners, attempts)
             .await?;
         match decode(M::KIND, &frame.body) {
             Ok(reply) => Ok((reply, route)),

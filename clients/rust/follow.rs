@@ -53,8 +53,8 @@ pub(crate) async fn follow(current: Arc<Current>) {
 
 async fn refreshed(exchange: &Exchange) -> Result<Exchange, Error> {
     let time = || TimeLimit::start(exchange.settings.timeout);
-    let ring = exchange.ask(&Ring, time()).await?;
-    let buckets = exchange.ask(&BucketList, time()).await?;
+    let ring = exchange.ask(&Ring {}, time()).await?;
+    let buckets = exchange.ask(&BucketList {}, time()).await?;
     let endpoints = with_members(&exchange.settings.given, &ring);
     let buckets = buckets.into_iter().map(|description| description.bucket);
     let directory = Directory::new(

@@ -114,10 +114,11 @@ pub use cartwheel::failure::PeerState;
 pub use cartwheel::key::{BucketId, KeyHash, PartitionId};
 pub use cartwheel::message::Message;
 pub use cartwheel::message::client::{
-    CountersDescription, Explain, ExplainEvent, ExplainStep, HintsDescription, HintsForOwner,
-    JobChange, JobDescription, JobKind, JobState, JobsDescription, Located, MemberDescription,
-    PeerComparisons, PeerStatus, RepairDescription, RequestError, RingDescription, ShardStatus,
-    SliceProof, StatusDescription, TombstoneDescription, TombstoneWait,
+    CountersDescription, ErrorKind, Explain, ExplainEvent, ExplainStep, HintsDescription,
+    HintsForOwner, JobChange, JobDescription, JobKind, JobState, JobsDescription, Located,
+    MemberDescription, PeerComparisons, PeerStatus, RepairDescription, RequestError,
+    RingDescription, ShardStatus, SliceProof, StatusDescription, TombstoneDescription,
+    TombstoneWait,
 };
 pub use cartwheel::node::{ClusterId, NodeId, StoreId};
 pub use cartwheel::quorum::QuorumKind;

@@ -64,6 +64,8 @@ pub struct Object {
     pub values: Vec<Value>,
     /// Context that covers all values: a put with it replaces them.
     pub context: Context,
+    /// True if no owner has replied: the values are only those written while the owners were down.
+    pub from_fallbacks: bool,
     /// Explain events, if requested.
     pub explain: Option<Box<Explain>>,
 }
@@ -88,6 +90,7 @@ impl From<Got> for Object {
         Self {
             values: got.values.into_iter().map(Value::from).collect(),
             context: Context(got.context),
+            from_fallbacks: got.from_fallbacks,
             explain: got.explain,
         }
     }

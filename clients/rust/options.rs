@@ -49,6 +49,15 @@ macro_rules! read_options {
         $crate::options::request_options!($builder:
             r: "Sets the owners that must reply.",
                             pr: "Sets the number of replies that must come from owners, not from fallbacks.");
+
+        impl $builder {
+            /// Accepts "not found" from fallbacks alone, with an empty context, so that a write can follow while all
+            /// owners are down. The key may exist: the write then becomes a sibling of its values.
+            pub fn notfound_ok(mut self) -> Self {
+                self.options.notfound_ok = true;
+                self
+            }
+        }
     };
 }
 

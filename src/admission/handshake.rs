@@ -7,7 +7,7 @@ use crate::limits::CLIENT_NAME_LEN_MAX;
 use crate::membership::MemberList;
 use crate::message::client::RequestError;
 use crate::message::frame::{Flags, Frame};
-use crate::message::hello::{Hello, Speaker};
+use crate::message::hello::{Hello, PROTOCOL_VERSIONS, Speaker};
 use crate::message::{Message, decode};
 use crate::node::{ClusterId, NodeId};
 
@@ -54,8 +54,8 @@ pub fn is_shut_out(node: NodeId, layout: &Layout, members: &MemberList) -> bool 
 }
 
 impl HandshakeCheck<'_> {
-    /// Returns the sender of a valid `Hello`, or the error that refuses it.
-    pub fn check(&self, first: &Frame, door: Door) -> Result<Speaker, RequestError> {
+    /// Returns the sender of a valid `Hello` and the protocol version, or the error that refuses it.
+    pub fn check(&self, first: &Frame, door: Door) -> Result<(Speaker, u16), RequestError> {
         if first.kind != Hello::KIND || first.flags != Flags::REQUEST {
             return Err(RequestError::HelloExpected);
         }
@@ -64,15 +64,19 @@ impl HandshakeCheck<'_> {
             kind: first.kind.0,
             cause: error.cause,
         })?;
+        let (offered, supported) = (hello.versions, PROTOCOL_VERSIONS);
+        let version = supported
+            .negotiate(offered)
+            .ok_or(RequestError::UnsupportedVersion { offered, supported })?;
         check_lengths(&hello)?;
         self.check_cluster(hello.cluster.as_deref())?;
         match (&hello.speaker, door) {
-            (Speaker::Client(_), Door::Client) => Ok(hello.speaker),
+            (Speaker::Client(_), Door::Client) => Ok((hello.speaker, version)),
             (Speaker::Node { node, settings, .. }, Door::Bridge) => {
                 self.check_named(hello.cluster.as_deref())?;
                 self.settings.check(settings)?;
                 self.check_node(*node)?;
-                Ok(hello.speaker)
+                Ok((hello.speaker, version))
             }
             _ => Err(self.wrong_door(door)),
         }
@@ -204,6 +208,7 @@ mod tests {
             settings,
         }
         .check(first, door)
+        .map(|(speaker, _)| speaker)
     }
 
     /// Node 1 is asked, and nodes 2 and 9 were removed.
@@ -241,6 +246,7 @@ mod tests {
 
     fn hello(cluster: Option<&[u8]>, speaker: Speaker) -> Frame {
         frame(&Hello {
+            versions: PROTOCOL_VERSIONS,
             cluster: cluster.map(<[u8]>::to_vec),
             speaker,
             credentials: Vec::new(),

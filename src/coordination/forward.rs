@@ -74,7 +74,8 @@ impl Forwarding {
             Err(
                 error @ (RequestError::ClockOff { .. }
                 | RequestError::DiskFull { .. }
-                | RequestError::OwnersDown { .. }),
+                | RequestError::OwnersDown { .. }
+                | RequestError::NoOwnerReplied { .. }),
             ) => {
                 self.refusal = Some(error);
                 self.try_next(step);

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use super::blind_put::NextWrite;
 use super::effect::Effect;
-use super::explaining;
 use super::forward::Forwarding;
 use super::latency::ObservedP95;
 use super::operation::{Operation, State};
@@ -17,6 +16,7 @@ use super::request::ClientRequest;
 use super::slab::Slab;
 use super::step::{Common, Step};
 use super::write::Write;
+use super::{Demand, explaining};
 use crate::clock_offset::ClockOffsets;
 use crate::counters::CoordinatorCounters;
 use crate::failure::Health;
@@ -28,8 +28,7 @@ use crate::replica::{RecordReply, ReplicaError, ReplicaReply};
 use crate::ring::Ring;
 use crate::store::StoredKey;
 use crate::time::{Moment, WallTime};
-use crate::version::ContextSecret;
-use crate::version::Stamp;
+use crate::version::{ContextSecret, Stamp};
 
 /// One shard's coordinator. `C` is the reply handle of a client.
 #[derive(Debug)]
@@ -386,7 +385,10 @@ impl<C> Coordinator<C> {
         };
         let (demand, repeated) = (request.demand, request.repeated);
         self.insert(common, now, effects, |step| match work {
-            Work::Read(seen) => State::Read(Box::new(Read::start(seen.history, step))),
+            Work::Read(seen) => {
+                let notfound_ok = matches!(&demand, Demand::Get(get) if get.options.notfound_ok);
+                State::Read(Box::new(Read::start(seen.history, notfound_ok, step)))
+            }
             Work::Write(write) => State::Write(Write::start(write, repeated, step)),
             Work::BlindPut(put) => State::Read(Box::new(Read::start_for(put, step))),
             Work::Forward => State::Forward(Forwarding::start(&demand, repeated, step)),

@@ -40,6 +40,7 @@ mod reachable;
 mod read;
 mod read_merge;
 mod read_repair;
+mod read_reply;
 mod request;
 mod seats;
 mod slab;

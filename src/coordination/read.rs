@@ -5,6 +5,7 @@ use bytes::Bytes;
 
 use super::read_merge::{ReadMerge, Verdict};
 use super::read_repair::ReadRepair;
+use super::read_reply::reply_of;
 use super::step::Step;
 use super::stopwatch::Stopwatch;
 use crate::config::ReadFanout;
@@ -27,6 +28,7 @@ pub(super) struct Read {
     /// The history that the reply has to cover, from the client's context.
     seen: History,
     proof: Proof,
+    notfound_ok: bool,
     /// The dots that replies lacked when the local replica was last asked for a proof.
     unproven: usize,
     merge: ReadMerge,
@@ -53,10 +55,11 @@ enum Proof {
 }
 
 impl Read {
-    pub(super) fn start<C>(seen: History, step: &mut Step<'_, C>) -> Self {
+    pub(super) fn start<C>(seen: History, notfound_ok: bool, step: &mut Step<'_, C>) -> Self {
         let mut read = Self {
             tracker: step.common.seats.track_read(&step.common.quorum),
             seen,
+            notfound_ok,
             proof: Proof::Idle,
             unproven: usize::MAX,
             merge: ReadMerge::default(),
@@ -86,7 +89,7 @@ impl Read {
     pub(super) fn start_for<C>(put: Box<ClientWrite>, step: &mut Step<'_, C>) -> Self {
         Self {
             blind_put: Some(put),
-            ..Self::start(History::new(), step)
+            ..Self::start(History::new(), true, step)
         }
     }
 
@@ -437,21 +440,10 @@ impl Read {
         if let Some(put) = self.blind_put.take() {
             return step.common.write_next(put, record);
         }
-        if record.values_len() > ANSWER_VALUES_LEN_MAX {
-            let error = too_large(record, step);
-            return step.reply(Err(error));
-        }
-        let context = match record.history().is_empty() {
-            true => Bytes::new(),
-            false if step.common.may_miss_a_retry() => step.seal(&record.context_with_ids()),
-            false => step.seal(&record.context()),
-        };
-        let got = Got {
-            values: siblings_of(record),
-            context,
-            explain: step.common.explain.take(),
-        };
-        step.reply(Ok(ClientReply::Got(got)));
+        let mut owners = step.common.seats.owners().iter();
+        let from_fallbacks = !owners.any(|owner| self.merge.has_replied(owner));
+        let reply = reply_of(record, from_fallbacks, self.notfound_ok, step);
+        step.reply(reply.map(ClientReply::Got));
     }
 }
 
@@ -463,17 +455,5 @@ fn is_next<C>(place: usize, worst: PeerState, step: &mut Step<'_, C>) -> bool {
     match worst {
         PeerState::Up => detector.is_preferred(owner, step.now),
         _ => detector.state(owner) <= worst,
-    }
-}
-
-/// The error of a record that only merging can make: the client resolves it piece by piece.
-fn too_large<C>(record: &Record, step: &Step<'_, C>) -> RequestError {
-    let excerpt = Excerpt::of(record, ANSWER_VALUES_LEN_MAX);
-    RequestError::RecordTooLarge {
-        siblings: record.siblings() as u64,
-        bytes: record.values_len() as u64,
-        bytes_max: ANSWER_VALUES_LEN_MAX as u64,
-        values: excerpt.values,
-        context: step.seal(&excerpt.context),
     }
 }

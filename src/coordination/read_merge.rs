@@ -196,11 +196,13 @@ impl ReadMerge {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::version::Extras;
     use crate::version::{Dot, Origin, RequestId, Stamp, Value, Version};
 
     fn record(origin: u64) -> Bytes {
         let version = Version {
             aliases: Vec::new(),
+            extras: Extras::default(),
             repeated: false,
             dot: Dot {
                 origin: Origin(origin),

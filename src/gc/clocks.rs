@@ -153,6 +153,16 @@ impl Clocks {
 
     /// Notes that the open batch has the record of a newly minted dot.
     pub fn minted(&mut self, dot: Dot) {
+        debug_assert!(
+            !self.own.covers(dot),
+            "the clock covers {dot} before it is written"
+        );
+        debug_assert!(
+            self.minted
+                .is_none_or(|last| last.origin != dot.origin || last.counter < dot.counter),
+            "{dot} is minted after {:?}",
+            self.minted
+        );
         self.minted = Some(dot);
         if failpoints::is_planted(PlantedBug::CountTheUnwritten) {
             self.own.cover(dot);

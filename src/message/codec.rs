@@ -19,6 +19,14 @@ pub fn encode<T: Serialize>(message: &T) -> Bytes {
     written.map_or_else(|_| Bytes::new(), |()| body.into())
 }
 
+/// Encodes a request or a reply of this kind: with the names of its fields where the kind has them.
+pub fn encode_as<T: Serialize>(kind: Kind, message: &T) -> Bytes {
+    if !kind.has_named_fields() {
+        return encode(message);
+    }
+    rmp_serde::to_vec_named(message).map_or_else(|_| Bytes::new(), Bytes::from)
+}
+
 /// Decodes a body; bytes after it are an error.
 pub fn decode<'body, T: Deserialize<'body>>(
     kind: Kind,

@@ -12,8 +12,8 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use super::Kind;
 
-/// The version of frame and messages; a peer of another version is refused.
-pub const PROTOCOL_VERSION: u8 = 1;
+/// The version of the header. That of the messages is negotiated in the handshake.
+pub const FRAME_VERSION: u8 = 1;
 
 /// Bytes of the length field.
 pub const LENGTH_LEN: usize = 4;
@@ -173,7 +173,7 @@ impl Frame {
 
     fn check_header(buffer: &BytesMut) -> Result<(), FrameError> {
         let version = buffer[LENGTH_LEN];
-        if version != PROTOCOL_VERSION {
+        if version != FRAME_VERSION {
             return Err(FrameError::UnknownVersion { version });
         }
         let flags = buffer[LENGTH_LEN + 3];
@@ -199,7 +199,7 @@ impl Frame {
         let length = HEADER_LEN - LENGTH_LEN + self.body.len();
         buffer.reserve(LENGTH_LEN + length);
         buffer.put_u32(u32::try_from(length).unwrap_or(u32::MAX));
-        buffer.put_u8(PROTOCOL_VERSION);
+        buffer.put_u8(FRAME_VERSION);
         buffer.put_u16(self.kind.0);
         buffer.put_u8(self.flags.0);
         buffer.put_u64(self.call);
@@ -232,7 +232,7 @@ pub enum FrameError {
         length: usize,
     },
     /// Another version of the protocol.
-    #[error("protocol version {version} is not supported, only {PROTOCOL_VERSION}")]
+    #[error("protocol version {version} is not supported, only {FRAME_VERSION}")]
     UnknownVersion {
         /// Version of the frame.
         version: u8,

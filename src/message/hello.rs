@@ -6,9 +6,35 @@ use crate::fixed_settings::FixedSettings;
 use crate::node::{IncarnationId, NodeId, StoreId};
 use crate::transfer::StoreAge;
 
+/// The protocol versions that this build speaks. A release that changes a message raises `max`, and keeps `min` for as
+/// long as rolling upgrades need it.
+pub const PROTOCOL_VERSIONS: VersionRange = VersionRange { min: 1, max: 1 };
+
+/// Protocol versions, both ends included.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VersionRange {
+    pub min: u16,
+    pub max: u16,
+}
+
+impl VersionRange {
+    /// The newest version in both ranges.
+    pub fn negotiate(self, other: Self) -> Option<u16> {
+        Some(self.max.min(other.max)).filter(|newest| *newest >= self.min.max(other.min))
+    }
+}
+
+impl std::fmt::Display for VersionRange {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(out, "{} to {}", self.min, self.max)
+    }
+}
+
 /// Identifies the sender. A node replies to nothing else before it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {
+    /// The protocol versions that the sender speaks.
+    pub versions: VersionRange,
     /// The expected cluster; a client may omit it.
     #[serde(with = "serde_bytes")]
     pub cluster: Option<Vec<u8>>,
@@ -48,6 +74,8 @@ pub enum Speaker {
 /// The reply to [`Hello`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Welcome {
+    /// The protocol version of this connection: the newest that both sides speak.
+    pub version: u16,
     /// The cluster.
     #[serde(with = "serde_bytes")]
     pub cluster: Vec<u8>,

@@ -2,14 +2,13 @@
 //!
 //! The table also has the sender of each message, its path through a node, and whether it writes. A
 //! message names its reply type and its kind. The kind's number is on the wire, so it never changes and
-//! is never reused. Bodies are MessagePack arrays (fields in the order of declaration); from the first
-//! release on, a change of fields is a change of [`PROTOCOL_VERSION`].
-//!
-//! [`PROTOCOL_VERSION`]: frame::PROTOCOL_VERSION
+//! is never reused. Messages of clients can gain optional fields (decision 76); any other change of fields needs a new
+//! protocol version.
 
 pub mod client;
 pub mod clock;
 mod codec;
+mod extensible;
 pub mod frame;
 pub mod hello;
 pub mod layout;
@@ -47,7 +46,7 @@ use self::client::{Jobs, JobsChange, JobsDescription, MemberChange, RepairNow};
 use crate::layout::paxos::{Ballot, Promise, Refused};
 use crate::layout::{Epoch, EpochRecord, LayoutState};
 
-pub use codec::{DecodeError, decode, encode};
+pub use codec::{DecodeError, decode, encode, encode_as};
 pub use table::{Access, Kind, Path, Sender, TABLE, TableEntry};
 
 /// A request to the local node or a remote one.

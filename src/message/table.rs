@@ -110,6 +110,11 @@ impl Kind {
         TABLE.get(usize::from(row))
     }
 
+    /// Whether its structs are maps: those of the handshake and of admin messages.
+    pub fn has_named_fields(self) -> bool {
+        matches!(self.0, 1 | 32..64)
+    }
+
     /// Whether it belongs to an extension.
     pub fn is_of_extensions(self) -> bool {
         self >= Self::FIRST_OF_EXTENSIONS

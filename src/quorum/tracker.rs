@@ -180,6 +180,10 @@ impl Tracker {
 
     /// Whether the request has its quorum.
     pub fn progress(&self) -> Progress {
+        debug_assert!(
+            self.acknowledged.and(self.failed).is_empty(),
+            "a place has acknowledged and failed: {self:?}"
+        );
         let mut progress = Progress::Met;
         for (owners, tally) in self.tallies() {
             match progress_of(owners, tally) {
@@ -250,6 +254,7 @@ impl Tracker {
 }
 
 fn progress_of(places: u8, tally: Tally) -> Progress {
+    debug_assert!(tally.failed <= places, "{tally:?} of {places} places");
     if tally.acknowledged >= tally.required {
         return Progress::Met;
     }

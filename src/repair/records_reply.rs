@@ -189,6 +189,7 @@ impl RecordsReply {
 
 #[cfg(test)]
 mod tests {
+    use crate::version::Extras;
     use std::collections::BTreeMap;
 
     use super::*;
@@ -219,6 +220,7 @@ mod tests {
         let version = Version {
             dot,
             aliases: Vec::new(),
+            extras: Extras::default(),
             repeated: false,
             request: RequestId::new(u128::from(counter)),
             stamp: Stamp::ZERO,

@@ -79,6 +79,7 @@ pub(super) fn obsolete_of(history: &History, versions: &[Version]) -> History {
 
 #[cfg(test)]
 mod tests {
+    use crate::version::Extras;
     use bytes::Bytes;
 
     use super::*;
@@ -100,6 +101,7 @@ mod tests {
         for dot in [dot(1, 5), dot(1, 9), dot(2, 5), dot(2, 6), dot(4, 1)] {
             let version = Version {
                 aliases: Vec::new(),
+                extras: Extras::default(),
                 repeated: false,
                 dot,
                 request: RequestId::new(u128::from(dot.origin.0 * 100 + dot.counter)),

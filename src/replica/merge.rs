@@ -123,6 +123,7 @@ mod tests {
     use crate::key::PartitionId;
     use crate::node::ShardId;
     use crate::store::Batch;
+    use crate::version::Extras;
     use crate::version::{Context, Origin, RequestId, Stamp, Value, Version};
 
     const SLICE: SliceId = SliceId {
@@ -141,6 +142,7 @@ mod tests {
         let version = Version {
             dot: dot(counter),
             aliases: Vec::new(),
+            extras: Extras::default(),
             repeated: false,
             request: RequestId::new(u128::from(counter)),
             stamp: Stamp(counter),

@@ -431,6 +431,10 @@ impl<A: Clone> Pipeline<A> {
         ticket: Ticket,
         effects: &mut Vec<Effect<A>>,
     ) -> Vec<StoredKey> {
+        debug_assert!(
+            self.open.as_ref().is_none_or(|open| open.ticket != ticket),
+            "an open batch is committed"
+        );
         let Some(batch) = self.batches.remove(&ticket) else {
             return Vec::new();
         };
@@ -439,6 +443,10 @@ impl<A: Clone> Pipeline<A> {
         for key in &batch.keys {
             self.overlay.written(key, ticket);
         }
+        debug_assert!(
+            !self.batches.is_empty() || (self.unwritten_bytes, self.overlay.len()) == (0, 0),
+            "records are queued without a batch"
+        );
         let observed = batch.observed.into_iter();
         effects.extend(observed.map(|(key, record)| Effect::Accepted { key, record }));
         let replies = batch.replies.into_iter();

@@ -97,6 +97,7 @@ mod tests {
     use super::*;
     use crate::key::{BucketId, KeyHash, PartitionId};
     use crate::store::SliceId;
+    use crate::version::Extras;
     use crate::version::{ConflictRule, RequestId, Stamp, Value, Version};
 
     const ORIGINS: u64 = 20;
@@ -119,6 +120,7 @@ mod tests {
         let version = Version {
             dot: dot(origin),
             aliases: Vec::new(),
+            extras: Extras::default(),
             repeated: false,
             request,
             stamp: Stamp::ZERO,

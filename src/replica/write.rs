@@ -1,16 +1,15 @@
 //! Client writes on the coordinator's own record (rule 3).
 
+use super::command::ClientWrite;
+use super::excerpt::{Excerpt, obsolete_of};
+use super::stamping::stamp_of;
 use crate::failpoints::{self, PlantedBug};
 use crate::limits::{ANSWER_VALUES_LEN_MAX, RECORD_LEN_MAX};
 use crate::message::client::RequestError;
 use crate::version::{
-    ConflictRule, Context, ContextSecret, Dot, EndedWrites, History, Record, RequestId, Stamp,
-    Value, Version,
+    ConflictRule, Context, ContextSecret, Dot, EndedWrites, Extras, History, Record, RequestId,
+    Stamp, Value, Version,
 };
-
-use super::command::ClientWrite;
-use super::excerpt::{Excerpt, obsolete_of};
-use super::stamping::stamp_of;
 
 /// The record after a write.
 pub(super) struct Written {
@@ -208,6 +207,7 @@ fn add_version(
     let version = Version {
         dot,
         aliases: Vec::new(),
+        extras: Extras::default(),
         repeated: write.repeated,
         request,
         stamp,

@@ -12,7 +12,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use crate::node::{ClusterId, NodeId, StoreId};
 
 /// The format of everything that this version stores.
-pub const STORE_FORMAT: u32 = 4;
+pub const STORE_FORMAT: u32 = 5;
 
 /// The bytes before the checksum.
 const BODY_LEN: usize = 4 + 8 + 8 + 16;

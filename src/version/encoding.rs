@@ -6,7 +6,8 @@
 //!   [ [[origin, counter], …],           counters: all dots up to them are covered
 //!     [[origin, counter], …],           single dots covered beyond the counters
 //!     [[tag, dot, request, stamp, attributes | nil, value, aliases, repeated], …],
-//!                                         tag 1: a live value; tag 2: a tombstone
+//!                                         tag 1: a live value; tag 2: a tombstone;
+//!                                         expiry and type follow, unless both are zero
 //!     ghosts ]                            8 bytes each
 //! ```
 //!
@@ -16,7 +17,7 @@
 use bytes::Bytes;
 
 use super::fields::{DOT_LEN_MAX, FieldReader, FieldWriter};
-use super::{Digest, Ghosts, Record, RecordError, Stamp, Value, Version};
+use super::{Digest, Extras, Ghosts, Record, RecordError, Stamp, Value, Version};
 use crate::util::messagepack::Malformed;
 
 pub(super) const FORMAT: u8 = 1;
@@ -29,6 +30,7 @@ const TAG_TOMBSTONE: u64 = 2;
 
 pub(super) const RECORD_FIELDS: u32 = 4;
 pub(super) const VERSION_FIELDS: u32 = 8;
+const FIELDS_WITH_EXTRAS: u32 = 10;
 
 /// Bytes of a version beside its value and aliases, at most.
 const VERSION_LEN_MAX: usize = 64;
@@ -139,7 +141,12 @@ impl Version {
             Value::Live { bytes, attributes } => (TAG_LIVE, attributes.as_deref(), &bytes[..]),
             Value::Tombstone => (TAG_TOMBSTONE, None, &[][..]),
         };
-        fields.tuple(VERSION_FIELDS);
+        let has_extras = self.extras != Extras::default();
+        fields.tuple(if has_extras {
+            FIELDS_WITH_EXTRAS
+        } else {
+            VERSION_FIELDS
+        });
         fields.number(tag);
         fields.dot(self.dot);
         fields.bytes(&self.request.0);
@@ -148,10 +155,19 @@ impl Version {
         fields.bytes(value);
         fields.dots(self.aliases.iter().copied());
         fields.flag(self.repeated);
+        if has_extras {
+            fields.number(self.extras.expires_ms);
+            fields.number(self.extras.value_type);
+        }
     }
 
     fn read_fields(fields: &mut FieldReader<'_>, bytes: &Bytes) -> Result<Self, Cause> {
-        fields.tuple(VERSION_FIELDS)?;
+        let has_extras = fields.clone().list()? == FIELDS_WITH_EXTRAS;
+        fields.tuple(if has_extras {
+            FIELDS_WITH_EXTRAS
+        } else {
+            VERSION_FIELDS
+        })?;
         let tag = fields.number()?;
         let (dot, request, stamp) = (fields.dot()?, fields.request()?, Stamp(fields.number()?));
         let (attributes, value) = (fields.attributes()?, fields.bytes()?);
@@ -167,10 +183,15 @@ impl Version {
         for _ in 0..fields.list()? {
             aliases.push(fields.dot()?);
         }
+        let (repeated, mut extras) = (fields.flag()?, Extras::default());
+        if has_extras {
+            (extras.expires_ms, extras.value_type) = (fields.number()?, fields.number()?);
+        }
         Ok(Self {
             dot,
             aliases,
-            repeated: fields.flag()?,
+            repeated,
+            extras,
             request,
             stamp,
             value,
@@ -224,6 +245,7 @@ mod tests {
             });
             let version = Version {
                 aliases: vec![Dot { origin, counter: 2 }],
+                extras: Extras::default(),
                 repeated: true,
                 dot: Dot { origin, counter: 4 },
                 request: RequestId::new(u128::from(origin.0)),

@@ -43,7 +43,7 @@ pub use dot::{Dot, Origin};
 pub use ghosts::{EndedWrites, Ghosts};
 pub use history::History;
 pub use merge::Losses;
-pub use record::{ConflictRule, Record, Value, Version};
+pub use record::{ConflictRule, Extras, Record, Value, Version};
 pub use record_error::RecordError;
 pub use request::RequestId;
 pub use secret_digest::SecretDigest;

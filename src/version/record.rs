@@ -38,6 +38,17 @@ pub struct Version {
     pub stamp: Stamp,
     /// The value.
     pub value: Value,
+    pub extras: Extras,
+}
+
+/// Fields of a version that replicas store and pass on, and nothing sets or interprets yet. They take no byte while
+/// they are zero.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Extras {
+    /// Milliseconds since 1970; zero: never.
+    pub expires_ms: u64,
+    /// Zero: opaque bytes.
+    pub value_type: u64,
 }
 
 impl Version {

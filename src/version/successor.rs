@@ -131,6 +131,7 @@ mod tests {
     use super::super::{ConflictRule, Stamp, Value, Version};
     use super::*;
     use crate::limits::GHOSTS_MAX;
+    use crate::version::Extras;
 
     /// The record after a write that replaces everything.
     fn after(record: &Record, origin: u64, counter: u64) -> Record {
@@ -140,6 +141,7 @@ mod tests {
         let version = Version {
             dot: Dot { origin, counter },
             aliases: Vec::new(),
+            extras: Extras::default(),
             repeated: false,
             request,
             stamp: Stamp::ZERO,

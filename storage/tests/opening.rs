@@ -160,6 +160,26 @@ fn a_store_of_a_later_format_is_refused_by_its_number() {
 }
 
 #[test]
+fn a_directory_of_a_later_format_stays_untouched() {
+    let directory = TempDir::new().unwrap();
+    drop(open(directory.path(), |_| {}).unwrap());
+    let named = |format| directory.path().join(format!("cartwheel.format-{format}"));
+    std::fs::rename(named(STORE_FORMAT), named(99)).unwrap();
+    let files = || {
+        let paths = std::fs::read_dir(directory.path())
+            .unwrap()
+            .map(|file| file.unwrap().path());
+        let files = paths.map(|path| (std::fs::read(&path).unwrap(), path));
+        files.collect::<std::collections::BTreeSet<_>>()
+    };
+    let before = files();
+    let refused = open(directory.path(), |_| {}).err().unwrap().to_string();
+    let numbers = format!("format 99, but this version reads only format {STORE_FORMAT}");
+    assert!(refused.contains(&numbers), "{refused}");
+    assert!(files() == before);
+}
+
+#[test]
 fn a_damaged_identity_is_refused() {
     let directory = TempDir::new().unwrap();
     let identity = open(directory.path(), |_| {}).unwrap().identity();

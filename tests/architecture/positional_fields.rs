@@ -14,6 +14,9 @@ const FORBIDDEN: [&str; 4] = [
     "untagged",
 ];
 
+/// Its untagged enum is only read, and tells a tagged error from anything else.
+const SKIPS_UNKNOWN_ERRORS: &str = "message/client/error_kind.rs";
+
 /// What is written as JSON alone, whose fields have names.
 const JSON_ALONE: [&str; 2] = ["cli", "simulation/history/json.rs"];
 
@@ -21,6 +24,7 @@ const JSON_ALONE: [&str; 2] = ["cli", "simulation/history/json.rs"];
 fn no_message_or_stored_record_leaves_out_a_field() {
     let all = workspace::sources().into_iter();
     let positional = all.filter(|path| !JSON_ALONE.iter().any(|json| path.starts_with(json)));
+    let positional = positional.filter(|path| !path.ends_with(SKIPS_UNKNOWN_ERRORS));
     let forbidden: Vec<_> = positional
         .map(|path| (forbidden_attributes(&workspace::read(&path)), path))
         .filter(|(lines, _)| !lines.is_empty())

@@ -12,7 +12,9 @@ use cartwheel::message::{Message, decode, encode};
 use cartwheel::node::{NodeId, ShardId};
 use cartwheel::ring::Ring;
 use cartwheel::store::{Batch, Committer, Durability, Family, StoredKey, Submission, Ticket};
-use cartwheel::version::{ConflictRule, Dot, Origin, Record, RequestId, Stamp, Value, Version};
+use cartwheel::version::{
+    ConflictRule, Dot, Extras, Origin, Record, RequestId, Stamp, Value, Version,
+};
 use cartwheel_client::Context;
 
 use crate::cluster::{Cluster, with_nodes};
@@ -31,6 +33,7 @@ fn merged(siblings: u64) -> Record {
         };
         let version = Version {
             aliases: Vec::new(),
+            extras: Extras::default(),
             repeated: false,
             dot,
             request: RequestId::new(u128::from(number)),

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use cartwheel::message::client::{Get, Got, QuorumOptions, RequestError};
 use cartwheel::message::frame::{Flags, Frame, Parsed};
-use cartwheel::message::hello::{Hello, Speaker, StoreState, Welcome};
+use cartwheel::message::hello::{Hello, PROTOCOL_VERSIONS, Speaker, StoreState, Welcome};
 use cartwheel::message::{Kind, Message, decode, encode};
 use cartwheel::node::{NodeId, StoreId};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -128,6 +128,7 @@ impl Raw {
 /// What a client says.
 pub fn hello(cluster: Option<u128>) -> Hello {
     Hello {
+        versions: PROTOCOL_VERSIONS,
         cluster: cluster.map(|id| id.to_be_bytes().to_vec()),
         speaker: Speaker::Client("raw".to_owned()),
         credentials: Vec::new(),

@@ -35,7 +35,7 @@ fn check(mut file: HexFile, belongs: impl Fn(&Example) -> bool) {
             Part::Reply => format!("reply: {}", example.label),
             Part::Error => example.label.to_owned(),
         };
-        let recoded = (example.recode)(&example.bytes);
+        let recoded = (example.recode)(example.kind, &example.bytes);
         assert_eq!(recoded.as_ref(), Ok(&example.bytes), "{label}");
         assert_eq!((example.is_the_same)(&example.bytes), Ok(true), "{label}");
         file = file.section(&label, &example.bytes);

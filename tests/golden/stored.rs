@@ -6,7 +6,7 @@ use cartwheel::message::Kind;
 use cartwheel::message::frame::{Flags, Frame, Parsed};
 use cartwheel::store::{SliceId, StoredKey};
 use cartwheel::version::{
-    Attributes, ConflictRule, Context, ContextSecret, Dot, Ghosts, History, Origin, Record,
+    Attributes, ConflictRule, Context, ContextSecret, Dot, Extras, Ghosts, History, Origin, Record,
     RequestId, Stamp, Value, Version,
 };
 
@@ -165,6 +165,7 @@ fn history() -> History {
 fn version(origin: u64, value: Value) -> Version {
     Version {
         aliases: Vec::new(),
+        extras: Extras::default(),
         repeated: false,
         dot: Dot {
             origin: Origin(origin),

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use cartwheel::message::frame::{Flags, Frame};
-use cartwheel::message::hello::{Hello, Speaker};
+use cartwheel::message::hello::{Hello, PROTOCOL_VERSIONS, Speaker};
 use cartwheel::message::{Message, encode};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -73,6 +73,7 @@ fn table_files_max(data: &Path) -> i32 {
 async fn greeted(endpoint: &str) -> TcpStream {
     let mut stream = TcpStream::connect(endpoint).await.unwrap();
     let hello = Hello {
+        versions: PROTOCOL_VERSIONS,
         cluster: None,
         speaker: Speaker::Client("idle".to_owned()),
         credentials: Vec::new(),

@@ -13,7 +13,7 @@ use cartwheel::node::{NodeId, ShardId};
 use cartwheel::ring::Ring;
 use cartwheel::time::Moment;
 use cartwheel::version::{
-    ConflictRule, ContextSecret, Dot, Origin, Record, RequestId, Stamp, Value, Version,
+    ConflictRule, ContextSecret, Dot, Extras, Origin, Record, RequestId, Stamp, Value, Version,
 };
 
 pub const KEY: Bytes = Bytes::from_static(b"cart:1001");
@@ -109,6 +109,7 @@ pub fn record(origin: u64) -> Record {
     let mut record = Record::new();
     let version = Version {
         aliases: Vec::new(),
+        extras: Extras::default(),
         repeated: false,
         dot: Dot {
             origin: Origin(origin),

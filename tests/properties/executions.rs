@@ -5,7 +5,7 @@ use bytes::Bytes;
 use cartwheel::quorum::{Places, Progress, Tracker};
 use cartwheel::time::WallTime;
 use cartwheel::version::{
-    ConflictRule, Context, Dot, History, Origin, Record, RequestId, Stamp, Value, Version,
+    ConflictRule, Context, Dot, Extras, History, Origin, Record, RequestId, Stamp, Value, Version,
 };
 
 const A: Origin = Origin(0xa);
@@ -23,6 +23,7 @@ fn version(dot: Dot, value: &'static str, stamp: Stamp) -> Version {
     let bytes = Bytes::from_static(value.as_bytes());
     Version {
         aliases: Vec::new(),
+        extras: Extras::default(),
         repeated: false,
         dot,
         request: RequestId::new(u128::from(dot.origin.0) << 64 | u128::from(dot.counter)),

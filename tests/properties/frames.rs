@@ -3,7 +3,7 @@
 use bytes::{Bytes, BytesMut};
 use cartwheel::message::Kind;
 use cartwheel::message::frame::{
-    Flags, Frame, FrameError, HEADER_LEN, LENGTH_LEN, PROTOCOL_VERSION, Parsed,
+    FRAME_VERSION, Flags, Frame, FrameError, HEADER_LEN, LENGTH_LEN, Parsed,
 };
 use proptest::prelude::*;
 use proptest::sample::Index;
@@ -81,7 +81,7 @@ proptest! {
             // A length that can be met and the right version: else nearly every stream ends at
             // its first fields.
             bytes[..LENGTH_LEN - 1].fill(0);
-            bytes[LENGTH_LEN] = PROTOCOL_VERSION;
+            bytes[LENGTH_LEN] = FRAME_VERSION;
         }
         let mut buffer = BytesMut::from(&bytes[..]);
         let mut frames = Vec::new();
@@ -105,7 +105,7 @@ proptest! {
             header[at] = byte;
             Frame::parse(&mut header, LIMIT)
         };
-        let version = PROTOCOL_VERSION.wrapping_add(wrong);
+        let version = FRAME_VERSION.wrapping_add(wrong);
         prop_assert_eq!(with(LENGTH_LEN, version), Err(FrameError::UnknownVersion { version }));
         let flags = wrong | 0x20;
         prop_assert_eq!(with(LENGTH_LEN + 3, flags), Err(FrameError::UnknownFlags { flags }));

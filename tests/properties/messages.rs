@@ -41,7 +41,7 @@ fn every_message_comes_back_as_it_was() {
 fn every_truncated_message_is_refused() {
     for example in examples::all() {
         for len in 0..example.bytes.len() {
-            let refused = (example.recode)(&example.bytes[..len]);
+            let refused = (example.recode)(example.kind, &example.bytes[..len]);
             assert!(refused.is_err(), "{}: {len} bytes", example.kind);
         }
     }
@@ -52,7 +52,7 @@ fn every_truncated_message_is_refused() {
 fn deep_nesting_is_refused_in_every_message() {
     for example in examples::all() {
         for nest in [0x91, 0x81] {
-            let refused = (example.recode)(&vec![nest; 1_000_000]);
+            let refused = (example.recode)(example.kind, &vec![nest; 1_000_000]);
             assert!(refused.is_err(), "{}", example.kind);
         }
     }
@@ -66,7 +66,7 @@ fn lying_lengths_do_not_get_the_memory_they_ask_for() {
             for at in 0..example.bytes.len() {
                 for marker in [0xdd, 0xdf, 0xc6, 0xdb] {
                     let lie = [&example.bytes[..at], &[marker], &[0xff; 4]].concat();
-                    let refused = (example.recode)(&lie).is_err();
+                    let refused = (example.recode)(example.kind, &lie).is_err();
                     // Further on it may stand where a name or a value is read as it is.
                     assert!(refused || at > 0, "{}", example.kind);
                 }
@@ -81,7 +81,7 @@ fn the_words_of_a_refusal_do_not_repeat_what_came() {
     let megabytes = "x".repeat(4 << 20);
     let body = [&[0xdb, 0, 0x40, 0, 0], megabytes.as_bytes()].concat();
     for example in examples::all() {
-        let refused = (example.recode)(&body).unwrap_err();
+        let refused = (example.recode)(example.kind, &body).unwrap_err();
         assert!(refused.to_string().len() < 400, "{}", example.kind);
     }
 }
@@ -93,23 +93,23 @@ proptest! {
     ) {
         let example = example(&index);
         let longer = [&example.bytes[..], &rest].concat();
-        prop_assert!((example.recode)(&longer).is_err());
+        prop_assert!((example.recode)(example.kind, &longer).is_err());
     }
 
     #[test]
     fn a_damaged_message_is_refused_or_is_a_sound_one(index: Index, damages in damages()) {
         let example = example(&index);
         let body = damaged(&example.bytes, &damages);
-        if let Ok(recoded) = (example.recode)(&body) {
-            prop_assert_eq!((example.recode)(&recoded), Ok(recoded));
+        if let Ok(recoded) = (example.recode)(example.kind, &body) {
+            prop_assert_eq!((example.recode)(example.kind, &recoded), Ok(recoded));
         }
     }
 
     #[test]
     fn random_bytes_never_panic(index: Index, body in prop::collection::vec(any::<u8>(), 0..100)) {
         let example = example(&index);
-        if let Ok(recoded) = (example.recode)(&body) {
-            prop_assert_eq!((example.recode)(&recoded), Ok(recoded));
+        if let Ok(recoded) = (example.recode)(example.kind, &body) {
+            prop_assert_eq!((example.recode)(example.kind, &recoded), Ok(recoded));
         }
     }
 
@@ -117,6 +117,6 @@ proptest! {
     #[test]
     fn a_body_of_another_kind_never_panics(one: Index, other: Index) {
         let body: Bytes = example(&other).bytes;
-        let _ = (example(&one).recode)(&body);
+        let _ = (example(&one).recode)(example(&one).kind, &body);
     }
 }

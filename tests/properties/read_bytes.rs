@@ -7,7 +7,9 @@ use cartwheel::message::client::{ClientReply, RequestError};
 use cartwheel::node::OperationId;
 use cartwheel::replica::{Action, RecordReply, ReplicaError, ReplicaReply};
 use cartwheel::time::{Moment, WallTime};
-use cartwheel::version::{ConflictRule, Dot, Origin, Record, RequestId, Stamp, Value, Version};
+use cartwheel::version::{
+    ConflictRule, Dot, Extras, Origin, Record, RequestId, Stamp, Value, Version,
+};
 
 use crate::coordinators::{coordinator, get, owners, request, ring};
 use crate::lone_replica::{World, key};
@@ -22,6 +24,7 @@ fn record(len: usize) -> Bytes {
     let mut record = Record::new();
     let version = Version {
         aliases: Vec::new(),
+        extras: Extras::default(),
         repeated: false,
         dot: Dot {
             origin: Origin(1),

@@ -7,7 +7,7 @@ use cartwheel::message::client::RequestError;
 use cartwheel::replica::{Prepared, ReplicaReply};
 use cartwheel::time::{Moment, WallTime};
 use cartwheel::version::{
-    ConflictRule, Context, Dot, Origin, Record, RequestId, Stamp, Value, Version,
+    ConflictRule, Context, Dot, Extras, Origin, Record, RequestId, Stamp, Value, Version,
 };
 use proptest::prelude::*;
 use proptest::sample::Index;
@@ -75,6 +75,7 @@ impl Owners {
         };
         let version = Version {
             aliases: Vec::new(),
+            extras: Extras::default(),
             repeated: false,
             dot,
             request: RequestId::new(u128::from(self.minted)),

@@ -1,7 +1,9 @@
 //! Records with every kind of version, for the properties of encodings and digests.
 
 use bytes::Bytes;
-use cartwheel::version::{Attributes, ConflictRule, Record, RequestId, Stamp, Value, Version};
+use cartwheel::version::{
+    Attributes, ConflictRule, Extras, Record, RequestId, Stamp, Value, Version,
+};
 use proptest::prelude::*;
 
 use crate::{contexts, dots};
@@ -27,6 +29,7 @@ fn version() -> impl Strategy<Value = Version> {
     let names = (dots::dot(), 0..20_u128, any::<u64>(), any::<bool>());
     (names, value()).prop_map(|((dot, request, stamp, repeated), value)| Version {
         aliases: Vec::new(),
+        extras: Extras::default(),
         repeated,
         dot,
         request: RequestId::new(request),

@@ -1,5 +1,6 @@
 //! Campaigns over a few seeds of each kind of run, and runs of one's own.
 
+mod absent_owners;
 mod broken_connections;
 mod buckets;
 mod cases;

@@ -21,6 +21,7 @@ mod write;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
+use calls::{Calls, Entered, Lost};
 use cartwheel::message::Kind;
 use cartwheel::message::frame::{Flags, Frame, HEADER_LEN};
 use tokio::sync::{Notify, Semaphore, SemaphorePermit};
@@ -29,7 +30,6 @@ use tokio::time::{Instant, timeout_at};
 use crate::attempt::{AttemptError, Failure};
 use crate::connection_error::ConnectionError;
 use crate::error::Error;
-use calls::{Calls, Entered, Lost};
 
 pub(crate) use open::{Handshake, Opened};
 
@@ -190,6 +190,7 @@ mod tests {
     #[tokio::test]
     async fn a_cancelled_call_is_removed_and_returns_its_credit() {
         let welcome = Welcome {
+            version: 1,
             time_ms: 0,
             cluster: Vec::new(),
             node: NodeId(1),

@@ -7,7 +7,7 @@ use bytes::BytesMut;
 use cartwheel::limits::ANSWER_FRAME_LEN_MAX;
 use cartwheel::message::frame::{Flags, Frame, Parsed};
 use cartwheel::message::hello::{Hello, Welcome};
-use cartwheel::message::{Message, decode, encode};
+use cartwheel::message::{Message, decode, encode, encode_as};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::timeout;
@@ -77,7 +77,7 @@ impl Handshake {
             flags: Flags::REQUEST,
             call: HELLO_CALL,
             remaining_ms: u32::try_from(self.patience.as_millis()).unwrap_or(u32::MAX),
-            body: encode(&self.hello),
+            body: encode_as(Hello::KIND, &self.hello),
         };
         frame.encode(&mut buffer);
         buffer

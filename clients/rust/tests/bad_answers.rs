@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use cartwheel::limits::ANSWER_FRAME_LEN_MAX;
 use cartwheel::message::client::{Get, Put};
-use cartwheel::message::frame::{Flags, FrameError, PROTOCOL_VERSION};
+use cartwheel::message::frame::{FRAME_VERSION, Flags, FrameError};
 use cartwheel::message::{Message, encode};
 use cartwheel_client::{BadAnswer, Client, Error, RequestError};
 use futures::future::join;
@@ -41,7 +41,7 @@ async fn garbage_ends_the_connection() {
 #[tokio::test]
 async fn an_oversized_reply_ends_the_connection_before_it_is_read() {
     let mut frame = (ANSWER_FRAME_LEN_MAX + 1).to_be_bytes().to_vec();
-    frame.extend([PROTOCOL_VERSION, 0, 16, Flags::REPLY.0]);
+    frame.extend([FRAME_VERSION, 0, 16, Flags::REPLY.0]);
     let cause = read_answered_with(&frame).await;
     let (length, limit) = (ANSWER_FRAME_LEN_MAX + 1, ANSWER_FRAME_LEN_MAX);
     assert_eq!(cause, FrameError::TooLong { length, limit }.into());
@@ -50,16 +50,16 @@ async fn an_oversized_reply_ends_the_connection_before_it_is_read() {
 #[tokio::test]
 async fn another_version_ends_the_connection() {
     let mut frame = 16_u32.to_be_bytes().to_vec();
-    frame.extend([PROTOCOL_VERSION + 1; 16]);
+    frame.extend([FRAME_VERSION + 1; 16]);
     let cause = read_answered_with(&frame).await;
-    let version = PROTOCOL_VERSION + 1;
+    let version = FRAME_VERSION + 1;
     assert_eq!(cause, FrameError::UnknownVersion { version }.into());
 }
 
 #[tokio::test]
 async fn a_chunk_is_an_invalid_reply() {
     let mut frame = 16_u32.to_be_bytes().to_vec();
-    frame.extend([PROTOCOL_VERSION, 0, 16, Flags::CHUNK.0]);
+    frame.extend([FRAME_VERSION, 0, 16, Flags::CHUNK.0]);
     frame.extend([0; 12]);
     let flags = Flags::CHUNK;
     assert_eq!(

@@ -81,6 +81,7 @@ impl Node {
 /// The `Welcome` of nodes in these tests.
 pub fn welcome() -> Welcome {
     Welcome {
+        version: 1,
         time_ms: 0,
         cluster: vec![7; 16],
         node: NodeId(1),
@@ -187,6 +188,7 @@ pub fn found(value: impl Into<Bytes>) -> Got {
             attributes: None,
         }],
         context: Bytes::from_static(b"context"),
+        from_fallbacks: false,
         explain: None,
     }
 }

@@ -27,6 +27,8 @@ awaited!(RecordedGet => Result<Object, Error>);
 
 impl RecordedGet {
     pub(super) fn new(get: Get, key: BucketKey, recorder: Recorder) -> Self {
+        // The checker judges a missing value by the replicas that were asked.
+        let get = get.notfound_ok();
         Self {
             get: match recorder.counts {
                 true => get.explain(),

@@ -13,7 +13,7 @@ pub struct BucketCreate {
 
 /// Requests all buckets.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct BucketList;
+pub struct BucketList {}
 
 /// One bucket.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -9,7 +9,7 @@ use crate::store::DiskUsage;
 
 /// Requests the members, and the progress of a layout change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Cluster;
+pub struct Cluster {}
 
 /// A change of one member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -64,7 +64,7 @@ pub enum StagedChange {
 
 /// Requests the last changes of the layout, the oldest first.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LayoutHistory;
+pub struct LayoutHistory {}
 
 /// The members and the layout, as one node knows them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -119,7 +119,7 @@ pub struct LayoutPlan {
 
 /// Cancels the open change of the layout: the owners before it keep the data, and what was staged is dropped.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LayoutCancel;
+pub struct LayoutCancel {}
 
 /// Starts the next layout. Its members agree on one, which the reply describes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

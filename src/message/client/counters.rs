@@ -9,7 +9,7 @@ use crate::store::DiskUsage;
 
 /// Requests the counters of a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Counters;
+pub struct Counters {}
 
 /// What a node has counted since its start, and its hints and peers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,12 +4,13 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{Explain, RequestError};
+use crate::message::extensible::extensible;
 use crate::quorum::QuorumKind;
-use crate::version::Issued;
-use crate::version::{Attributes, RequestId};
+use crate::version::{Attributes, Issued, RequestId};
 
 /// Quorum numbers that override those of the bucket for one request; zero keeps the bucket's.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct QuorumOptions {
     /// Owners that must reply to a read.
     pub r: QuorumKind,
@@ -25,6 +26,10 @@ pub struct QuorumOptions {
     pub explain: bool,
     /// True if only owners count, and no fallbacks.
     pub strict: bool,
+    /// True if a read that no owner replies to may say "not found", with an empty context. Otherwise it fails with
+    /// [`RequestError::NoOwnerReplied`].
+    #[serde(default)]
+    pub notfound_ok: bool,
 }
 
 impl QuorumOptions {
@@ -43,6 +48,7 @@ impl QuorumOptions {
         Self {
             r: QuorumKind::default(),
             pr: 0,
+            notfound_ok: false,
             ..self
         }
     }
@@ -50,6 +56,7 @@ impl QuorumOptions {
 
 /// Reads a key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct Get {
     /// The bucket's name.
     pub bucket: String,
@@ -63,6 +70,7 @@ pub struct Get {
 
 /// One value of a key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct Sibling {
     /// The value.
     pub value: Bytes,
@@ -72,6 +80,7 @@ pub struct Sibling {
 
 /// The values of a key: none if it does not exist, several if they are concurrent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct Got {
     /// The siblings.
     pub values: Vec<Sibling>,
@@ -79,10 +88,14 @@ pub struct Got {
     pub context: Bytes,
     /// Account of the request, if requested.
     pub explain: Option<Box<Explain>>,
+    /// True if no owner has replied: the values are only those written while the owners were down.
+    #[serde(default)]
+    pub from_fallbacks: bool,
 }
 
 /// Writes a value.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct Put {
     /// The bucket's name.
     pub bucket: String,
@@ -99,11 +112,13 @@ pub struct Put {
     /// Overrides of the bucket's quorum.
     pub options: QuorumOptions,
     /// The stamp of all attempts; `None` lets each coordinator stamp its attempt, however late that arrives.
+    #[serde(default)]
     pub issued: Option<Issued>,
 }
 
 /// The reply to a successful put.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct PutDone {
     /// Covers the replaced values and the new one.
     pub context: Bytes,
@@ -113,6 +128,7 @@ pub struct PutDone {
 
 /// Removes exactly the values that a context covers; under last-writer-wins, nothing newer than these.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct Delete {
     /// The bucket's name.
     pub bucket: String,
@@ -125,11 +141,13 @@ pub struct Delete {
     /// Overrides of the bucket's quorum.
     pub options: QuorumOptions,
     /// The stamp of all attempts; `None` lets each coordinator stamp its attempt, however late that arrives.
+    #[serde(default)]
     pub issued: Option<Issued>,
 }
 
 /// The reply to a successful delete.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct Deleted {
     /// Covers the deleted values.
     pub context: Bytes,
@@ -139,6 +157,7 @@ pub struct Deleted {
 
 /// Reads several keys independently.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct GetBatch {
     /// The reads.
     pub items: Vec<Get>,
@@ -146,6 +165,7 @@ pub struct GetBatch {
 
 /// Writes several keys independently.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct PutBatch {
     /// The writes.
     pub items: Vec<Put>,
@@ -153,6 +173,7 @@ pub struct PutBatch {
 
 /// Deletes from several keys independently.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct DeleteBatch {
     /// The deletes.
     pub items: Vec<Delete>,
@@ -164,3 +185,17 @@ pub struct Outcomes<T> {
     /// One outcome per item.
     pub items: Vec<Result<T, RequestError>>,
 }
+
+extensible!(
+    QuorumOptions,
+    Get,
+    Sibling,
+    Got,
+    Put,
+    PutDone,
+    Delete,
+    Deleted,
+    GetBatch,
+    PutBatch,
+    DeleteBatch
+);

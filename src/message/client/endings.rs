@@ -13,8 +13,10 @@ impl RequestError {
     pub fn can_end(&self, kind: Kind) -> bool {
         match self {
             // Nodes of another version know other kinds and bodies.
-            Self::UnknownKind { .. } | Self::Malformed { .. } => true,
-            Self::HelloExpected | Self::WrongCluster { .. } => kind == Hello::KIND,
+            Self::UnknownKind { .. } | Self::Malformed { .. } | Self::Other { .. } => true,
+            Self::HelloExpected | Self::WrongCluster { .. } | Self::UnsupportedVersion { .. } => {
+                kind == Hello::KIND
+            }
             Self::Overloaded { .. } => {
                 !matches!(kind, Hello::KIND | PutBatch::KIND | DeleteBatch::KIND)
             }
@@ -31,7 +33,9 @@ impl RequestError {
             Self::OwnersDown { .. } => {
                 names_a_key(kind) || matches!(kind, List::KIND | JobsChange::KIND)
             }
-            Self::RecordTooLarge { .. } | Self::NotCaughtUp { .. } => kind == Get::KIND,
+            Self::RecordTooLarge { .. }
+            | Self::NotCaughtUp { .. }
+            | Self::NoOwnerReplied { .. } => kind == Get::KIND,
             Self::ContextRequired
             | Self::ClockOff { .. }
             | Self::WrongStamp { .. }

@@ -5,21 +5,21 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::Sibling;
+use super::{ErrorKind, Sibling};
 use crate::fixed_settings::SettingConflict;
 use crate::limits::RETRY_AFTER_MS;
 use crate::listing::CursorError;
 use crate::message::Kind;
+use crate::message::hello::VersionRange;
 use crate::node::NodeId;
 use crate::store::DiskUsage;
 use crate::version::ContextError;
 
 /// The body of an error frame, and the error of a batch's item.
 ///
-/// `OwnersDown` and all variants before it promise that nothing was written *because of this reply*;
-/// `QuorumUnreachable`, `Outranked`, `TimedOut`, `StoreFailed`, `Restarted` and `CallLost` leave the outcome open:
-/// the value may be stored on some owners, and a retry with the same request id is safe.
+/// [`kind`](Self::kind) says what the caller should do.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[serde(remote = "Self")]
 pub enum RequestError {
     /// The frame's kind is not in the table, or is not for clients.
     #[error("unsupported request kind {}", Kind(*kind))]
@@ -51,6 +51,14 @@ pub enum RequestError {
         wanted: String,
         /// The node's cluster, in hex.
         found: String,
+    },
+    /// The sender of a `Hello` and the node have no protocol version in common.
+    #[error(
+        "protocol versions {offered} were offered, but the node supports {supported}: upgrade the older side"
+    )]
+    UnsupportedVersion {
+        offered: VersionRange,
+        supported: VersionRange,
     },
     /// No bucket has that name.
     #[error("there is no bucket named {name:?}")]
@@ -252,6 +260,14 @@ pub enum RequestError {
         /// All owners.
         owners: u8,
     },
+    /// Only fallbacks have replied to a read, and none of them has the key. It may exist on the owners.
+    #[error(
+        "none of the key's {owners} owners has replied, and no fallback has the key: it may exist"
+    )]
+    NoOwnerReplied {
+        /// All owners.
+        owners: u8,
+    },
     /// Too few of the requested owners can reply.
     #[error(
         "quorum unreachable: {required} required, {acknowledged} acknowledged, {failed} failed"
@@ -332,6 +348,9 @@ pub enum RequestError {
         /// The extension.
         extension: String,
     },
+    /// An error of a newer node, whose details this version can't decode.
+    #[error("{message}")]
+    Other { kind: ErrorKind, message: String },
 }
 
 impl RequestError {

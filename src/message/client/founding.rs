@@ -7,7 +7,7 @@ use crate::version::SecretDigest;
 
 /// Requests the settings with which the cluster was created.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Founding;
+pub struct Founding {}
 
 /// The settings that all nodes share, without the secret.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

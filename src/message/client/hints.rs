@@ -6,7 +6,7 @@ use crate::node::NodeId;
 
 /// Requests the hints that a node keeps for others.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Hints;
+pub struct Hints {}
 
 /// The hints that a node keeps for others.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

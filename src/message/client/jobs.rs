@@ -58,7 +58,7 @@ impl fmt::Display for JobKind {
 
 /// Requests the jobs of one node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Jobs;
+pub struct Jobs {}
 
 /// Changes a kind of job on all nodes, present and future. It needs a majority of the members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

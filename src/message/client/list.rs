@@ -3,8 +3,11 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::message::extensible::extensible;
+
 /// Requests the next keys of a bucket.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct List {
     /// The bucket's name.
     pub bucket: String,
@@ -17,6 +20,7 @@ pub struct List {
 /// One page of keys in the order of their hash. A key that exists throughout the listing is listed
 /// exactly once.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct Listed {
     /// The keys.
     pub keys: Vec<Bytes>,
@@ -25,3 +29,5 @@ pub struct Listed {
     /// Partitions of this page for which fewer than r owners replied.
     pub incomplete: Vec<u16>,
 }
+
+extensible!(List, Listed);

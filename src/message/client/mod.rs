@@ -6,6 +6,7 @@ mod counters;
 mod data;
 mod endings;
 mod error;
+mod error_kind;
 mod explain;
 mod founding;
 mod hints;
@@ -13,7 +14,6 @@ mod jobs;
 mod list;
 mod repair;
 mod reply;
-mod retry;
 mod status;
 mod tombstone;
 
@@ -28,6 +28,7 @@ pub use data::{
     QuorumOptions, Sibling,
 };
 pub use error::RequestError;
+pub use error_kind::ErrorKind;
 pub use explain::{Explain, ExplainEvent, ExplainStep};
 pub use founding::{Founding, FoundingDescription};
 pub use hints::{Hints, HintsDescription, HintsForOwner};

@@ -6,11 +6,11 @@ use crate::node::NodeId;
 
 /// Requests the state of a node's anti-entropy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Repair;
+pub struct Repair {}
 
 /// Starts one exchange with each peer, without the interval between them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RepairNow;
+pub struct RepairNow {}
 
 /// The comparisons of a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

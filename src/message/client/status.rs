@@ -9,7 +9,7 @@ use crate::store::DiskUsage;
 
 /// Requests the status of a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Status;
+pub struct Status {}
 
 /// The status of a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -141,7 +141,7 @@ pub enum ExtensionState {
 
 /// Requests members and ownership.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Ring;
+pub struct Ring {}
 
 /// Members and ownership.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -2,6 +2,7 @@ use bytes::Bytes;
 
 use super::super::{Context, Origin, Stamp, Value};
 use super::*;
+use crate::version::Extras;
 
 const A: Origin = Origin(1);
 const B: Origin = Origin(2);
@@ -14,6 +15,7 @@ fn dot(origin: Origin, counter: u64) -> Dot {
 fn version(origin: Origin, counter: u64) -> Version {
     Version {
         aliases: Vec::new(),
+        extras: Extras::default(),
         repeated: false,
         dot: Dot { origin, counter },
         request: RequestId::new(u128::from(origin.0) << 64 | u128::from(counter)),
@@ -74,6 +76,7 @@ fn a_replaced_version_does_not_come_back_from_an_old_replica() {
 fn retry_of(first: &Version, origin: Origin, counter: u64) -> Version {
     Version {
         request: first.request,
+        extras: Extras::default(),
         repeated: true,
         ..version(origin, counter)
     }

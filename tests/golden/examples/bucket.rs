@@ -17,7 +17,7 @@ pub fn examples() -> Vec<Example> {
             BucketCreate { bucket: carts() },
         ),
         reply::<BucketCreate>("created", described(carts())),
-        request("all", BucketList),
+        request("all", BucketList {}),
         reply::<BucketList>("every rule", buckets.map(described).to_vec()),
     ]
 }

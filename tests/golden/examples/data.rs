@@ -6,10 +6,9 @@ use cartwheel::message::client::{
     PutDone, QuorumOptions, RequestError, Sibling,
 };
 use cartwheel::quorum::QuorumKind;
-use cartwheel::version::{Attributes, RequestId};
+use cartwheel::version::{Attributes, Issued, RequestId, Stamp};
 
 use super::{Example, explain, reply, request};
-use cartwheel::version::{Issued, Stamp};
 
 pub fn examples() -> Vec<Example> {
     [singles(), batches(), listings()]
@@ -129,6 +128,7 @@ fn get() -> Get {
 
 fn get_with_options() -> Get {
     let options = QuorumOptions {
+        notfound_ok: true,
         r: QuorumKind::Local,
         w: 2.into(),
         pr: 3,
@@ -148,6 +148,7 @@ fn not_found() -> Got {
     Got {
         values: Vec::new(),
         context: Bytes::new(),
+        from_fallbacks: false,
         explain: None,
     }
 }
@@ -164,6 +165,7 @@ fn siblings() -> Got {
     Got {
         values: vec![plain, described],
         context: context(),
+        from_fallbacks: false,
         explain: None,
     }
 }

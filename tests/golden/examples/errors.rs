@@ -4,7 +4,8 @@ use bytes::Bytes;
 use cartwheel::fixed_settings::SettingConflict;
 use cartwheel::key::BucketId;
 use cartwheel::listing::CursorError;
-use cartwheel::message::client::{RequestError, Sibling};
+use cartwheel::message::client::{ErrorKind, RequestError, Sibling};
+use cartwheel::message::hello::{PROTOCOL_VERSIONS, VersionRange};
 use cartwheel::node::NodeId;
 use cartwheel::version::{ContextError, SecretDigest};
 
@@ -35,6 +36,21 @@ pub fn examples() -> Vec<Example> {
 fn of_the_stream() -> Vec<(&'static str, RequestError)> {
     let cause = "protocol version 9 is not spoken here, only 1".to_owned();
     vec![
+        (
+            "UnsupportedVersion",
+            RequestError::UnsupportedVersion {
+                offered: VersionRange { min: 2, max: 3 },
+                supported: PROTOCOL_VERSIONS,
+            },
+        ),
+        ("NoOwnerReplied", RequestError::NoOwnerReplied { owners: 3 }),
+        (
+            "Other",
+            RequestError::Other {
+                kind: ErrorKind::FixRequest,
+                message: cause.clone(),
+            },
+        ),
         ("UnknownKind", RequestError::UnknownKind { kind: 999 }),
         (
             "Malformed",

@@ -1,7 +1,7 @@
 //! Greetings.
 
 use cartwheel::fixed_settings::FixedSettings;
-use cartwheel::message::hello::{Hello, Speaker, StoreState, Welcome};
+use cartwheel::message::hello::{Hello, PROTOCOL_VERSIONS, Speaker, StoreState, Welcome};
 use cartwheel::node::{IncarnationId, NodeId, StoreId};
 use cartwheel::transfer::StoreAge;
 use cartwheel::version::SecretDigest;
@@ -31,6 +31,7 @@ pub fn examples() -> Vec<Example> {
         reply::<Hello>(
             "welcome",
             Welcome {
+                version: 1,
                 time_ms: 1_800_000_000_000,
                 cluster: CLUSTER.to_vec(),
                 node: NodeId(1),
@@ -47,6 +48,7 @@ pub fn examples() -> Vec<Example> {
 
 fn client() -> Hello {
     Hello {
+        versions: PROTOCOL_VERSIONS,
         cluster: None,
         speaker: Speaker::Client("cartwheel-cli".to_owned()),
         credentials: Vec::new(),

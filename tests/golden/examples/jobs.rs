@@ -20,7 +20,7 @@ pub fn examples() -> Vec<Example> {
         )
     };
     vec![
-        request("without fields", Jobs),
+        request("without fields", Jobs {}),
         reply::<Jobs>("a throttled rebalance", jobs()),
         change("a pause", JobChange::Pause),
         change("its end", JobChange::Resume),

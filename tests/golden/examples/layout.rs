@@ -39,11 +39,11 @@ fn of_clients() -> Vec<Example> {
     };
     let mut examples = staged();
     examples.extend([
-        request("without fields", Cluster),
+        request("without fields", Cluster {}),
         request("that admits a node", change),
         reply::<MemberChange>("one member", cluster()),
         reply::<Cluster>("one member, while a change is open", cluster()),
-        request("without fields", LayoutCancel),
+        request("without fields", LayoutCancel {}),
         reply::<LayoutCancel>("one member", cluster()),
         request("of what is staged", LayoutPlan { force: false }),
         reply::<LayoutPlan>("a second node gets half", planned()),
@@ -56,7 +56,7 @@ fn of_clients() -> Vec<Example> {
             },
         ),
         reply::<LayoutCommit>("the chosen layout", planned()),
-        request("without fields", LayoutHistory),
+        request("without fields", LayoutHistory {}),
         reply::<LayoutHistory>("one commit", vec![record()]),
     ]);
     examples

@@ -34,7 +34,7 @@ pub struct Example {
     /// The body.
     pub bytes: Bytes,
     /// Decodes a body of the same type and encodes it again.
-    pub recode: fn(&[u8]) -> Result<Bytes, DecodeError>,
+    pub recode: fn(Kind, &[u8]) -> Result<Bytes, DecodeError>,
     /// Whether a body decodes to what the example was made of.
     pub is_the_same: Check,
 }
@@ -101,8 +101,10 @@ where
         kind,
         part,
         label,
-        bytes: message::encode(&value),
-        recode: |bytes| message::decode::<T>(Kind(0), bytes).map(|value| message::encode(&value)),
+        bytes: message::encode_as(kind, &value),
+        recode: |kind, bytes| {
+            message::decode::<T>(kind, bytes).map(|value| message::encode_as(kind, &value))
+        },
         is_the_same: Box::new(move |bytes| Ok(message::decode::<T>(Kind(0), bytes)? == value)),
     }
 }

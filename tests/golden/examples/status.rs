@@ -20,26 +20,26 @@ use super::{Example, reply, request};
 
 pub fn examples() -> Vec<Example> {
     vec![
-        request("of the node that is asked", Status),
+        request("of the node that is asked", Status {}),
         reply::<Status>(
             "one shard, one peer, two extensions, one of which did not answer",
             status(),
         ),
-        request("of the node that is asked", Hints),
+        request("of the node that is asked", Hints {}),
         reply::<Hints>("a node that counts them", hints(None, vec![])),
         reply::<Hints>(
             "one owner that gets its writes",
             hints(Some(1200), vec![hints_for_owner()]),
         ),
-        request("of the node that is asked", Counters),
+        request("of the node that is asked", Counters {}),
         reply::<Counters>("one owner with hints, one peer", counters()),
-        request("without fields", Repair),
-        request("without fields", RepairNow),
+        request("without fields", Repair {}),
+        request("without fields", RepairNow {}),
         reply::<RepairNow>("as for a query", repair()),
         reply::<Repair>("one peer that is up, one that is down", repair()),
-        request("of a new node", Founding),
+        request("of a new node", Founding {}),
         reply::<Founding>("one founding member", founding()),
-        request("of the whole cluster", Ring),
+        request("of the whole cluster", Ring {}),
         reply::<Ring>(
             "one member, two partitions",
             RingDescription {

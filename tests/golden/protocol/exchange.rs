@@ -5,8 +5,8 @@ use cartwheel::key::BucketId;
 use cartwheel::limits::{CLIENT_FRAME_LEN_MAX, SESSION_REQUESTS_MAX};
 use cartwheel::message::client::{Get, Got, Put, PutDone, QuorumOptions, RequestError, Sibling};
 use cartwheel::message::frame::{Flags, Frame};
-use cartwheel::message::hello::{Hello, Speaker, StoreState, Welcome};
-use cartwheel::message::{Kind, Message, encode};
+use cartwheel::message::hello::{Hello, PROTOCOL_VERSIONS, Speaker, StoreState, Welcome};
+use cartwheel::message::{Kind, Message, encode, encode_as};
 use cartwheel::node::{IncarnationId, NodeId, StoreId};
 use cartwheel::version::{Attributes, Context, ContextSecret, Dot, Origin, RequestId, Stamp};
 use serde::Serialize;
@@ -50,7 +50,7 @@ fn request<M: Message>(call: u64, remaining_ms: u32, message: &M) -> Frame {
         flags: Flags::REQUEST,
         call,
         remaining_ms,
-        body: encode(message),
+        body: encode_as(M::KIND, message),
     }
 }
 
@@ -60,7 +60,7 @@ fn reply(kind: Kind, call: u64, reply: &impl Serialize) -> Frame {
         flags: Flags::REPLY,
         call,
         remaining_ms: 0,
-        body: encode(reply),
+        body: encode_as(kind, reply),
     }
 }
 
@@ -74,6 +74,7 @@ fn refusal(kind: Kind, call: u64) -> Frame {
 
 fn hello() -> Hello {
     Hello {
+        versions: PROTOCOL_VERSIONS,
         cluster: None,
         speaker: Speaker::Client("example".to_owned()),
         credentials: Vec::new(),
@@ -82,6 +83,7 @@ fn hello() -> Hello {
 
 fn welcome() -> Welcome {
     Welcome {
+        version: 1,
         time_ms: 1_800_000_000_000,
         cluster: b"sixteen byte id!".to_vec(),
         node: NodeId(1),
@@ -151,6 +153,7 @@ fn got() -> Got {
     Got {
         values: vec![value],
         context: context(),
+        from_fallbacks: false,
         explain: None,
     }
 }

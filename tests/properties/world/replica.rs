@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use cartwheel::time::WallTime;
 use cartwheel::version::{
-    ConflictRule, Context, Dot, Origin, Record, RequestId, Stamp, Value, Version,
+    ConflictRule, Context, Dot, Extras, Origin, Record, RequestId, Stamp, Value, Version,
 };
 
 use super::{Facts, Seen, Write};
@@ -106,6 +106,7 @@ impl Replica {
         self.record.write(
             Version {
                 aliases: Vec::new(),
+                extras: Extras::default(),
                 repeated: true,
                 dot,
                 request,

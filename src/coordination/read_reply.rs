@@ -1,0 +1,51 @@
+//! The reply to a get, from its merged record.
+
+use bytes::Bytes;
+
+use super::step::Step;
+use crate::limits::ANSWER_VALUES_LEN_MAX;
+use crate::message::client::{Got, RequestError};
+use crate::replica::{Excerpt, siblings_of};
+use crate::version::Record;
+
+pub(super) fn reply_of<C>(
+    record: &Record,
+    from_fallbacks: bool,
+    notfound_ok: bool,
+    step: &mut Step<'_, C>,
+) -> Result<Got, RequestError> {
+    if record.values_len() > ANSWER_VALUES_LEN_MAX {
+        return Err(too_large(record, step));
+    }
+    // A fallback has only the writes since the owners went down, so an unknown key may well exist.
+    let is_unknown = record.history().is_empty();
+    if is_unknown && from_fallbacks && !notfound_ok {
+        let owners = step.common.seats.readers().len();
+        return Err(RequestError::NoOwnerReplied { owners });
+    }
+    let context = if is_unknown {
+        Bytes::new()
+    } else if step.common.may_miss_a_retry() {
+        step.seal(&record.context_with_ids())
+    } else {
+        step.seal(&record.context())
+    };
+    Ok(Got {
+        values: siblings_of(record),
+        context,
+        explain: step.common.explain.take(),
+        from_fallbacks,
+    })
+}
+
+/// The error of a record that only merging can make: the client resolves it piece by piece.
+fn too_large<C>(record: &Record, step: &Step<'_, C>) -> RequestError {
+    let excerpt = Excerpt::of(record, ANSWER_VALUES_LEN_MAX);
+    RequestError::RecordTooLarge {
+        siblings: record.siblings() as u64,
+        bytes: record.values_len() as u64,
+        bytes_max: ANSWER_VALUES_LEN_MAX as u64,
+        values: excerpt.values,
+        context: step.seal(&excerpt.context),
+    }
+}

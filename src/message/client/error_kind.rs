@@ -1,0 +1,116 @@
+//! What the caller should do about an error. The kind travels with each error, so that a client also understands the
+//! errors of newer nodes (decision 76).
+
+use serde::de::IgnoredAny;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use super::RequestError;
+
+/// What the caller should do. Only [`OutcomeUnknown`](Self::OutcomeUnknown) leaves open whether a write was applied.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ErrorKind {
+    /// Send the same request again a little later.
+    Retry,
+    /// Send the same request to another node.
+    RetryElsewhere,
+    /// The write may be stored on some owners: send it again with the same request id, or read the key.
+    OutcomeUnknown,
+    /// The request would fail again: change it.
+    FixRequest,
+    /// Resolve the conflict with what exists, such as siblings.
+    Conflict,
+    /// The cluster refuses this sender or this command.
+    NotAllowed,
+}
+
+impl RequestError {
+    pub fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Overloaded { .. } | Self::NotCaughtUp { .. } => ErrorKind::Retry,
+            Self::TooManyConnections { .. }
+            | Self::DiskFull { .. }
+            | Self::ClockOff { .. }
+            | Self::NotServing { .. }
+            | Self::NotStored { .. }
+            | Self::OwnersDown { .. }
+            | Self::NoOwnerReplied { .. } => ErrorKind::RetryElsewhere,
+            Self::QuorumUnreachable { .. }
+            | Self::Outranked { .. }
+            | Self::TimedOut { .. }
+            | Self::StoreFailed { .. }
+            | Self::Restarted { .. }
+            | Self::CallLost { .. } => ErrorKind::OutcomeUnknown,
+            Self::UnknownKind { .. }
+            | Self::Malformed { .. }
+            | Self::BadFrame { .. }
+            | Self::HelloExpected
+            | Self::UnknownBucket { .. }
+            | Self::KeyLength { .. }
+            | Self::ValueTooLarge { .. }
+            | Self::AttributesTooLarge { .. }
+            | Self::BatchTooLong { .. }
+            | Self::AnswerTooLarge { .. }
+            | Self::CallTooLarge { .. }
+            | Self::BadQuorum { .. }
+            | Self::BadContext(_)
+            | Self::BadCursor(_)
+            | Self::WrongStamp { .. }
+            | Self::BadBucket { .. } => ErrorKind::FixRequest,
+            Self::ContextRequired
+            | Self::TooManySiblings { .. }
+            | Self::RecordTooLarge { .. }
+            | Self::BucketExists { .. } => ErrorKind::Conflict,
+            Self::WrongCluster { .. }
+            | Self::UnsupportedVersion { .. }
+            | Self::DuplicateNode { .. }
+            | Self::DeclaredLost { .. }
+            | Self::SettingDiffers(_)
+            | Self::LayoutRefused { .. } => ErrorKind::NotAllowed,
+            Self::Other { kind, .. } => *kind,
+        }
+    }
+
+    /// Whether the same request may succeed if it is sent again. A write keeps its request id, so that a retry is safe.
+    pub fn is_worth_a_retry(&self) -> bool {
+        match self.kind() {
+            ErrorKind::Retry | ErrorKind::RetryElsewhere => true,
+            // The first needs a new stamp, and the extension of another node would fail over the same request.
+            ErrorKind::OutcomeUnknown => {
+                !matches!(self, Self::Outranked { .. } | Self::CallLost { .. })
+            }
+            ErrorKind::FixRequest | ErrorKind::Conflict | ErrorKind::NotAllowed => false,
+        }
+    }
+
+    /// Whether a write that ends with this error may still be stored on some owners, and be seen by a later read.
+    pub fn leaves_the_outcome_open(&self) -> bool {
+        self.kind() == ErrorKind::OutcomeUnknown
+    }
+}
+
+/// The derived encoding of an error.
+#[derive(Serialize)]
+struct Detail<'a>(#[serde(serialize_with = "RequestError::serialize")] &'a RequestError);
+
+/// An error whose variant or fields are unknown is skipped as a whole.
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum Decoded {
+    Known(#[serde(deserialize_with = "RequestError::deserialize")] RequestError),
+    Unknown(IgnoredAny),
+}
+
+impl Serialize for RequestError {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        (self.kind(), self.to_string(), Detail(self)).serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for RequestError {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Ok(match Deserialize::deserialize(deserializer)? {
+            (_, _, Decoded::Known(error)) => error,
+            (kind, message, Decoded::Unknown(_)) => Self::Other { kind, message },
+        })
+    }
+}

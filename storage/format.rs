@@ -1,0 +1,40 @@
+//! The format of a store, in the name of an empty file: opening RocksDB to read the identity would already replay logs and
+//! write tables, which a newer format may not survive.
+
+use std::fs::{self, File};
+use std::path::Path;
+
+use cartwheel::store::STORE_FORMAT;
+
+use crate::open_error::OpenError;
+
+pub(crate) const PREFIX: &str = "cartwheel.format-";
+
+/// Refuses a directory with a newer format, and changes nothing in it.
+pub(crate) fn check(path: &Path) -> Result<(), OpenError> {
+    // The opening reports a directory that can't be read.
+    let files = fs::read_dir(path).into_iter().flatten().flatten();
+    let formats = files.filter_map(|file| {
+        file.file_name()
+            .to_str()?
+            .strip_prefix(PREFIX)?
+            .parse()
+            .ok()
+    });
+    match formats.max() {
+        Some(found) if found > STORE_FORMAT => Err(OpenError::UnknownFormat {
+            path: path.to_owned(),
+            found,
+            supported: STORE_FORMAT,
+        }),
+        _ => Ok(()),
+    }
+}
+
+/// Records the format of an opened store. If a power cut loses the file, the identity still has the number.
+pub(crate) fn record(path: &Path) -> Result<(), OpenError> {
+    let path = path.join(format!("{PREFIX}{STORE_FORMAT}"));
+    File::create(&path)
+        .map(drop)
+        .map_err(|source| OpenError::Io { path, source })
+}
