@@ -83,7 +83,10 @@ pub fn at_random(seed: u64) -> Simulation {
 
 /// One pass through the documented commands, of which some are refused. Returns whether the dead own nothing any more.
 async fn recover(client: &Client, dead: &[u64]) -> Result<bool, Error> {
-    let _ = client.cancel_layout().await;
+    // Only the first change: the later ones are the recovery.
+    if client.cluster().await?.view.epoch == 2 {
+        let _ = client.cancel_layout().await;
+    }
     if client.cluster().await?.view.phase != Phase::Settled {
         return Ok(false);
     }
