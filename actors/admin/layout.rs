@@ -26,7 +26,7 @@ use super::flatten;
 use super::partition_size::partition_bytes;
 use crate::bridge::{Peers, Router};
 use crate::cluster::{ClusterClock, Follow, Members, RingActor, VOTE_TIMEOUT};
-use crate::runtime::{Clock, EntropySource, RangeReader, Snapshot, StoreReader};
+use crate::runtime::{Clock, EntropySource, Snapshot, StoreReader};
 use crate::shard::ShardDispatcher;
 
 /// Handles requests for members and layout.

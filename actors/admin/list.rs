@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::{Addr, Recipient};
+use actix::Recipient;
 use cartwheel::counters::OutcomeCounters;
 use cartwheel::key::PartitionId;
 use cartwheel::listing::{Excerpt, Listing, ListingStep, NotListed};
@@ -14,10 +14,9 @@ use cartwheel::ring::Ring;
 use cartwheel::store::SliceId;
 use futures::stream::{FuturesUnordered, StreamExt};
 
-use super::flatten;
 use crate::bridge::{CallError, Peers, Router};
 use crate::cluster::{KnownBuckets, SyncBuckets};
-use crate::runtime::{Board, Clock, RangeReader, Snapshot, StoreReader, StoreRebuild, post_to};
+use crate::runtime::{Board, Clock, Snapshot, StoreReader, StoreRebuild, post_to};
 
 /// Handles lists of keys.
 #[derive(Clone)]

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cartwheel::bucket::Bucket;
-use cartwheel::cluster::NewBucket;
 use cartwheel::layout::Epoch;
 use cartwheel::message::client::{
     BucketCreate, BucketDescription, BucketList, Jobs, JobsChange, JobsDescription, RequestError,

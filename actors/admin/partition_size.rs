@@ -3,10 +3,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use actix::Addr;
 use cartwheel::repair::Scrub;
 
-use crate::runtime::{RangeReader, StoreReader};
+use crate::runtime::StoreReader;
 use crate::shard::ShardDispatcher;
 
 /// The mean bytes of the partitions that this node owns. The trees count the records, and the first ones are a random

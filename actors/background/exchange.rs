@@ -10,7 +10,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cartwheel::background::{CopyPace, Delivered, Paused, RemoteLoad};
+use cartwheel::background::{Paused, RemoteLoad};
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::gc::SliceClocks;
 use cartwheel::key::shard_of;

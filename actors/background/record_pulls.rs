@@ -14,8 +14,7 @@ use cartwheel::repair::{
 };
 use cartwheel::replica::{Action, Command, Exchanged, ReplicaError};
 use cartwheel::ring::Target;
-use cartwheel::store::{Durability, Range, RangeRead, StoredKey};
-use cartwheel::time::Moment;
+use cartwheel::store::{Durability, StoredKey};
 use cartwheel::version::Record;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 

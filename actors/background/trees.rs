@@ -7,7 +7,6 @@ use cartwheel::key::shard_of;
 use cartwheel::limits::{RANGE_BYTES_MAX, TREE_NODES_MAX};
 use cartwheel::merkle::{Sum, TreeNode};
 use cartwheel::message::client::RequestError;
-use cartwheel::message::hello::StoreState;
 use cartwheel::message::tree::{
     RecordsPull, SliceClocksQuery, SliceClocksRead, TreeChildren, TreeChildrenRead, TreeRoots,
     TreeRootsRead,

@@ -45,7 +45,7 @@ impl PeerIdentity {
             store,
             incarnation,
             address: config.bridge_address().to_owned(),
-            settings: FixedSettings::of(config),
+            settings: config.fixed_settings(),
         }
     }
 }

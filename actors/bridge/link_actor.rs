@@ -13,7 +13,7 @@ use cartwheel::message::client::RequestError;
 use cartwheel::message::frame::{Flags, Frame, HEADER_LEN};
 use cartwheel::message::hello::{Hello, PROTOCOL_VERSIONS, Speaker, Welcome};
 use cartwheel::message::replica::{Forward, ReplicaGet, ReplicaPut};
-use cartwheel::message::{DecodeError, Kind, Message, decode, encode, encode_as};
+use cartwheel::message::{DecodeError, Kind, Message, decode, encode_as};
 use cartwheel::node::NodeId;
 use tokio::io::{AsyncWriteExt, ReadHalf};
 

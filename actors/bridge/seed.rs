@@ -9,7 +9,7 @@ use cartwheel::membership::MemberState;
 use cartwheel::message::client::{Cluster, ClusterDescription, RequestError};
 use cartwheel::message::frame::Frame;
 use cartwheel::message::hello::{Hello, PROTOCOL_VERSIONS, Speaker, Welcome};
-use cartwheel::message::{DecodeError, Message, decode, encode, encode_as};
+use cartwheel::message::{DecodeError, Message, decode, encode_as};
 use cartwheel::node::{ClusterId, NodeId};
 use tokio::io::{AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::time::{sleep, timeout};

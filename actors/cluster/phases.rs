@@ -10,9 +10,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::{Actor, Addr, Context, Supervised};
+use actix::Addr;
 use cartwheel::cluster::{ChangeVote, Progress, Reports};
-use cartwheel::layout::{LayoutState, Phase, Turn, View};
+use cartwheel::layout::{LayoutState, Phase, View};
 use cartwheel::membership::Gossip;
 use cartwheel::message::client::RequestError;
 use cartwheel::message::layout::LayoutPull;
@@ -25,7 +25,7 @@ use super::gossip::Report;
 use super::members::Members;
 use super::ring::{Follow, RingActor};
 use crate::bridge::Peers;
-use crate::runtime::{Board, Clock, Snapshot, post};
+use crate::runtime::{Clock, Snapshot, post};
 
 /// The dependencies of the watch.
 #[derive(Clone)]

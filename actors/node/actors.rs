@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use actix::Addr;
 use cartwheel::clock_offset::ClockOffsets;
 use cartwheel::coordination::CoordinatorOptions;
 use cartwheel::node::ShardId;

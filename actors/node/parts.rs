@@ -7,8 +7,7 @@ use std::sync::Arc;
 
 use cartwheel::clock_offset::ClockOffsets;
 use cartwheel::config::Config;
-use cartwheel::gc::SliceClocks;
-use cartwheel::hints::{HintBounds, HintCounts, HintLedger, HintRoom};
+use cartwheel::hints::{HintCounts, HintRoom};
 use cartwheel::limits::UNFINISHED_SHARE_BYTES;
 use cartwheel::membership::{Member, MemberList};
 use cartwheel::node::{IncarnationId, ShardId};
@@ -28,9 +27,7 @@ use crate::cluster::{
     first_gossip, first_ring,
 };
 use crate::extension::{Data, Environment, ExtensionStore, NodeHandle, Observers, Registered};
-use crate::runtime::{
-    Board, Mailbox, RangeReader, Snapshot, StoreReader, StoreRebuild, read_metadata,
-};
+use crate::runtime::{Mailbox, RangeReader, Snapshot, StoreReader, StoreRebuild, read_metadata};
 use crate::server::Services;
 use crate::shard::{CoordinatorActor, PeerStates, ReplicaActor, ShardDispatcher, UnknownBuckets};
 use crate::supervision::Supervision;

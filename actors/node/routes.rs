@@ -2,16 +2,13 @@
 
 use std::sync::Arc;
 
-use cartwheel::counters::{OutcomeCounters, ScrubCounters};
-use cartwheel::gc::SliceClocks;
-use cartwheel::hints::HintLedger;
+use cartwheel::counters::OutcomeCounters;
 use cartwheel::message::client::{Jobs, Repair, RepairNow, Tombstone};
 use cartwheel::message::replica::HintPull;
 use cartwheel::message::{Path, TABLE};
-use cartwheel::transfer::Takeover;
 
+use super::NodeOptions;
 use super::parts::Mailboxes;
-use super::{NodeOptions, millis};
 use crate::admin::{
     LayoutAdmin, ListAdmin, MetadataAdmin, StatusAdmin, founding_routes, ring_routes,
 };
@@ -19,7 +16,7 @@ use crate::background::NodeContext;
 use crate::bridge::{Links, MissingHandler, PeerIdentity, Peers, Router};
 use crate::cluster::{ClockWatch, ClusterClock, GossipActor, LayoutSource, Members, RingActor};
 use crate::extension::Registered;
-use crate::runtime::{Board, Snapshot, StoreReader, StoreRebuild};
+use crate::runtime::{Board, StoreReader};
 use crate::shard::{PeerStates, ShardDispatcher};
 use crate::supervision::Supervision;
 

@@ -1,7 +1,7 @@
 //! The state of a rebuild, shared by all who reply for the store or learn of its peers.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use cartwheel::failpoints::{self, PlantedBug};
@@ -11,9 +11,8 @@ use cartwheel::message::hello::StoreState;
 use cartwheel::node::{IncarnationId, NodeId, StoreId};
 use cartwheel::repair::Exchanged;
 use cartwheel::ring::Ring;
-use cartwheel::store::{Family, ReplicaStore, SliceId, StoreError};
-use cartwheel::time::Moment;
-use cartwheel::transfer::{Completeness, SliceState, StoreAge, StoreMark};
+use cartwheel::store::{Family, SliceId, StoreAge, StoreError};
+use cartwheel::transfer::{Completeness, SliceState, StoreMark};
 
 use super::{Board, Runtime, Snapshot, read_metadata};
 

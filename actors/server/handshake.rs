@@ -9,7 +9,7 @@ use cartwheel::limits::{CLIENT_FRAME_LEN_MAX, SESSION_REQUESTS_MAX};
 use cartwheel::message::client::RequestError;
 use cartwheel::message::frame::Frame;
 use cartwheel::message::hello::{Hello, Speaker, Welcome};
-use cartwheel::message::{Message, encode, encode_as};
+use cartwheel::message::{Message, encode_as};
 use cartwheel::node::{IncarnationId, NodeId};
 use tokio::io::{AsyncWriteExt, ReadHalf, WriteHalf};
 

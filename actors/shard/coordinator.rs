@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, Addr, AsyncContext, Context, Handler, Message, SpawnHandle, Supervised};
-use bytes::Bytes;
 use cartwheel::coordination::{ClientRequest, Coordinator, CoordinatorOptions, Effect, Missed};
 use cartwheel::membership::Gossip;
 use cartwheel::message::client::{ClientReply, RequestError};

@@ -6,7 +6,7 @@ use clap::Args;
 
 use crate::arguments::Target;
 use crate::failure::Failure;
-use crate::members::{self, Reply};
+use crate::members::{self};
 use crate::output::{self, Format};
 use crate::{connection, metrics};
 

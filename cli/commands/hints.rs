@@ -7,7 +7,6 @@ use cartwheel::message::client::{HintsDescription, HintsForOwner};
 use cartwheel::node::NodeId;
 use clap::Args;
 use indicatif::{HumanBytes, HumanDuration};
-use serde::Serialize;
 
 use crate::arguments::Target;
 use crate::connection;

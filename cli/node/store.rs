@@ -6,7 +6,6 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use cartwheel::config::{Config, MemoryParts, StorageKind};
-use cartwheel::fixed_settings::FixedSettings;
 use cartwheel::node::StoreId;
 use cartwheel::store::{Identity, ReplicaStore};
 use cartwheel_actors::extension::Extension;
@@ -72,7 +71,7 @@ impl NodeStore {
                     path: config.node.data_dir.clone().into(),
                     node: config.node.id,
                     cluster: config.cluster.id,
-                    settings: FixedSettings::of(config),
+                    settings: config.fixed_settings(),
                     new_store_id: new_id,
                     block_cache_bytes: bytes(memory.block_cache),
                     memtable_bytes: bytes(memory.memtable),

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cartwheel::message::client::RequestError;
+use cartwheel_wire::message::client::RequestError;
 
 use crate::connection_error::{BadAnswer, ConnectionError};
 

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cartwheel::limits::REQUEST_TIMEOUT_MAX;
-use cartwheel::message::client::RequestError;
-use cartwheel::message::frame::Flags;
-use cartwheel::message::{Access, Kind};
+use cartwheel_wire::limits::REQUEST_TIMEOUT_MAX;
+use cartwheel_wire::message::client::RequestError;
+use cartwheel_wire::message::frame::Flags;
+use cartwheel_wire::message::{Access, Kind};
 use tokio::time::{Instant, sleep};
 use tracing::debug;
 

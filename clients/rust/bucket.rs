@@ -3,9 +3,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cartwheel::message::client::{Locate, Located, Tombstone, TombstoneDescription};
+use cartwheel_wire::message::client::{Locate, Located, Tombstone, TombstoneDescription};
 
-use crate::attempts::Effect;
 use crate::batch::{DeleteBatch, DeleteItem, GetBatch, PutBatch, PutItem};
 use crate::client::Client;
 use crate::delete::Delete;

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cartwheel::entropy::Entropy;
-use cartwheel::limits::CLIENT_NAME_LEN_MAX;
-use cartwheel::message::hello::{Hello, PROTOCOL_VERSIONS, Speaker};
-use cartwheel::node::ClusterId;
+use cartwheel_wire::entropy::Entropy;
+use cartwheel_wire::limits::CLIENT_NAME_LEN_MAX;
+use cartwheel_wire::message::hello::{Hello, PROTOCOL_VERSIONS, Speaker};
+use cartwheel_wire::node::ClusterId;
 
 use crate::client::Client;
 use crate::connect::{Connect, TcpConnect};

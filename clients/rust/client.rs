@@ -2,19 +2,18 @@
 
 use std::sync::Arc;
 
-use cartwheel::bucket::Bucket as BucketPolicy;
-use cartwheel::layout::EpochRecord;
-use cartwheel::message::Message;
-use cartwheel::message::client::{
+use cartwheel_wire::bucket::Bucket as BucketPolicy;
+use cartwheel_wire::layout::EpochRecord;
+use cartwheel_wire::message::Message;
+use cartwheel_wire::message::client::{
     BucketCreate, BucketList, Cluster, ClusterDescription, Counters, CountersDescription, Hints,
     HintsDescription, Jobs, JobsChange, LayoutCancel, LayoutCommit, LayoutHistory, LayoutPlan,
     LayoutStage, MemberChange, PlannedLayout, Repair, RepairDescription, RepairNow, Ring,
     RingDescription, StagedChange, Status, StatusDescription,
 };
-use cartwheel::node::NodeId;
-use cartwheel::version::RequestId;
+use cartwheel_wire::node::NodeId;
+use cartwheel_wire::version::RequestId;
 
-use crate::attempts::Effect;
 use crate::bucket::Bucket;
 use crate::builder::ClientBuilder;
 use crate::error::Error;

@@ -3,9 +3,9 @@
 use std::io;
 use std::time::Duration;
 
-use cartwheel::message::client::RequestError;
-use cartwheel::message::frame::{Flags, FrameError};
-use cartwheel::message::{DecodeError, Kind};
+use cartwheel_wire::message::client::RequestError;
+use cartwheel_wire::message::frame::{Flags, FrameError};
+use cartwheel_wire::message::{DecodeError, Kind};
 
 /// Reason why the connection to an endpoint ended or could not be opened.
 #[derive(Debug, thiserror::Error)]

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel::message::client::{Delete as DeleteMessage, Deleted, QuorumOptions};
-use cartwheel::version::RequestId;
+use cartwheel_wire::message::client::{Delete as DeleteMessage, Deleted, QuorumOptions};
+use cartwheel_wire::version::RequestId;
 
 use crate::error::Error;
 use crate::object::{Context, Written};

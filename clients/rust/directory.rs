@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cartwheel::bucket::Bucket;
-use cartwheel::key::{BucketId, KeyHash};
-use cartwheel::message::client::RingDescription;
-use cartwheel::node::NodeId;
+use cartwheel_wire::bucket::Bucket;
+use cartwheel_wire::key::{BucketId, KeyHash};
+use cartwheel_wire::message::client::RingDescription;
+use cartwheel_wire::node::NodeId;
 use tokio::sync::Notify;
 
 /// The layout of a cluster, as one of its nodes has described it.
@@ -88,7 +88,7 @@ impl Directory {
 
 #[cfg(test)]
 mod tests {
-    use cartwheel::message::client::MemberDescription;
+    use cartwheel_wire::message::client::MemberDescription;
 
     use super::*;
 

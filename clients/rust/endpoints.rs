@@ -4,9 +4,9 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use cartwheel::message::client::RequestError;
-use cartwheel::message::{Kind, Path};
-use cartwheel::time::Moment;
+use cartwheel_wire::message::client::RequestError;
+use cartwheel_wire::message::{Kind, Path};
+use cartwheel_wire::time::Moment;
 use tokio::time::Instant;
 
 use crate::attempt::{Attempt, AttemptError, Failure};

@@ -3,8 +3,8 @@
 use std::fmt;
 use std::sync::{Mutex, PoisonError};
 
-use cartwheel::entropy::Entropy;
-use cartwheel::version::RequestId;
+use cartwheel_wire::entropy::Entropy;
+use cartwheel_wire::version::RequestId;
 use rand::rngs::{StdRng, SysRng};
 use rand::{Rng, SeedableRng};
 

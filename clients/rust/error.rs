@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cartwheel::message::client::RequestError;
+use cartwheel_wire::message::client::RequestError;
 
 use crate::ErrorKind;
 use crate::attempt::{Attempt, AttemptError, Listed};

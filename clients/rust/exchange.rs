@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel::failpoints::{self, PlantedBug};
-use cartwheel::message::client::RequestError;
-use cartwheel::message::frame::{Flags, Frame};
-use cartwheel::message::{Kind, Message, decode, encode, encode_as};
+use cartwheel_wire::failpoints::{self, PlantedBug};
+use cartwheel_wire::message::client::RequestError;
+use cartwheel_wire::message::frame::{Flags, Frame};
+use cartwheel_wire::message::{Kind, Message, decode, encode_as};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 

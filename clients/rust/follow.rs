@@ -4,11 +4,10 @@
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
-use cartwheel::message::client::{BucketList, Ring, RingDescription};
+use cartwheel_wire::message::client::{BucketList, Ring, RingDescription};
 use tokio::time::{sleep, timeout};
 use tracing::debug;
 
-use crate::attempts::Effect;
 use crate::directory::Directory;
 use crate::error::Error;
 use crate::exchange::Exchange;

@@ -3,9 +3,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel::message::client::{Get as GetMessage, QuorumOptions};
+use cartwheel_wire::message::client::{Get as GetMessage, QuorumOptions};
 
-use crate::attempts::Effect;
 use crate::error::Error;
 use crate::object::{Context, Object};
 use crate::options::{awaited, read_options};

@@ -104,22 +104,22 @@ pub use list::{List, Page};
 pub use object::{Context, Object, Value, Written};
 pub use put::Put;
 
-pub use cartwheel::bucket::{Bucket as BucketPolicy, BucketDurability};
-pub use cartwheel::counters::{
+pub use cartwheel_wire::bucket::{Bucket as BucketPolicy, BucketDurability};
+pub use cartwheel_wire::counters::{
     CoordinatorCounters, OutcomeCounters, OverloadCounters, ReplicaCounters, RequestCounters,
     ScrubCounters, SiblingCounters,
 };
-pub use cartwheel::entropy::Entropy;
-pub use cartwheel::failure::PeerState;
-pub use cartwheel::key::{BucketId, KeyHash, PartitionId};
-pub use cartwheel::message::Message;
-pub use cartwheel::message::client::{
+pub use cartwheel_wire::entropy::Entropy;
+pub use cartwheel_wire::failure::PeerState;
+pub use cartwheel_wire::key::{BucketId, KeyHash, PartitionId};
+pub use cartwheel_wire::message::Message;
+pub use cartwheel_wire::message::client::{
     CountersDescription, ErrorKind, Explain, ExplainEvent, ExplainStep, HintsDescription,
     HintsForOwner, JobChange, JobDescription, JobKind, JobState, JobsDescription, Located,
     MemberDescription, PeerComparisons, PeerStatus, RepairDescription, RequestError,
     RingDescription, ShardStatus, SliceProof, StatusDescription, TombstoneDescription,
     TombstoneWait,
 };
-pub use cartwheel::node::{ClusterId, NodeId, StoreId};
-pub use cartwheel::quorum::QuorumKind;
-pub use cartwheel::version::{Attributes, ConflictRule, ContextError, Dot, Origin, RequestId};
+pub use cartwheel_wire::node::{ClusterId, NodeId, StoreId};
+pub use cartwheel_wire::quorum::QuorumKind;
+pub use cartwheel_wire::version::{Attributes, ConflictRule, ContextError, Dot, Origin, RequestId};

@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel::limits::LIST_LIMIT_MAX;
-use cartwheel::message::client::{List as ListMessage, Listed};
+use cartwheel_wire::limits::LIST_LIMIT_MAX;
+use cartwheel_wire::message::client::{List as ListMessage, Listed};
 use futures::stream::{BoxStream, StreamExt, try_unfold};
 
-use crate::attempts::Effect;
 use crate::error::Error;
 use crate::shared::Target;
 

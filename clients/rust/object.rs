@@ -1,8 +1,8 @@
 //! Values of a key and their context.
 
 use bytes::Bytes;
-use cartwheel::message::client::{Explain, Got, Sibling};
-use cartwheel::version::Attributes;
+use cartwheel_wire::message::client::{Explain, Got, Sibling};
+use cartwheel_wire::version::Attributes;
 
 /// Opaque token for the known values of one key, issued by a cluster.
 ///

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
-use cartwheel::message::client::RequestError;
+use cartwheel_wire::message::client::RequestError;
 
 use crate::settings::Settings;
 

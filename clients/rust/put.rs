@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel::message::client::{Put as PutMessage, PutDone, QuorumOptions};
-use cartwheel::version::{Attributes, RequestId};
+use cartwheel_wire::message::client::{Put as PutMessage, PutDone, QuorumOptions};
+use cartwheel_wire::version::{Attributes, RequestId};
 
 use crate::error::Error;
 use crate::object::{Context, Written};

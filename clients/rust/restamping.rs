@@ -1,11 +1,10 @@
 //! Writes that a node asks to stamp again. Only the client may: it alone knows that it still waits (decision 72).
 
 use bytes::Bytes;
-use cartwheel::message::Message;
-use cartwheel::message::client::{Delete, Put, RequestError};
-use cartwheel::version::Issued;
+use cartwheel_wire::message::Message;
+use cartwheel_wire::message::client::{Delete, Put, RequestError};
+use cartwheel_wire::version::Issued;
 
-use crate::attempts::Effect;
 use crate::error::Error;
 use crate::exchange::Exchange;
 use crate::route::Route;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cartwheel::version::RequestId;
+use cartwheel_wire::version::RequestId;
 use tokio::task::JoinSet;
 
 use crate::error::Error;

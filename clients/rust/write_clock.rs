@@ -2,8 +2,8 @@
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use cartwheel::time::WallTime;
-use cartwheel::version::{Issued, Stamp};
+use cartwheel_wire::time::WallTime;
+use cartwheel_wire::version::{Issued, Stamp};
 use tokio::time::Instant;
 
 /// The fractions of a millisecond in a stamp.

@@ -3,9 +3,9 @@
 //! By default it is random. An id set by the caller is hashed with the write: attempts with the same
 //! bytes have the same id, and reusing an id for another write by mistake does no harm.
 
-use cartwheel::failpoints::{self, PlantedBug};
-use cartwheel::message::client::{Delete, Put};
-use cartwheel::version::{Attributes, RequestId};
+use cartwheel_wire::failpoints::{self, PlantedBug};
+use cartwheel_wire::message::client::{Delete, Put};
+use cartwheel_wire::version::{Attributes, RequestId};
 use xxhash_rust::xxh3::Xxh3;
 
 /// The id of a put for the caller's id `given`.
@@ -45,7 +45,7 @@ fn hashed(given: RequestId, parts: &[&[u8]]) -> RequestId {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use cartwheel::message::client::QuorumOptions;
+    use cartwheel_wire::message::client::QuorumOptions;
 
     use super::*;
 

@@ -5,10 +5,7 @@
 //! This rule finds a fair share of an unknown capacity (Chiu and Jain, "Analysis of the increase and
 //! decrease algorithms for congestion avoidance in computer networks", 1989).
 
-use std::ops::AddAssign;
-
 use crate::limits::HANDOFFS_MAX;
-use crate::message::replica::HintsPulled;
 
 /// One request in so many may be slow: the controller watches the 98th percentile.
 const REQUESTS_PER_SLOW_ONE: u64 = 50;

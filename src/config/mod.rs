@@ -119,5 +119,6 @@ fn or_else<'a>(given: &'a str, otherwise: &'a str) -> &'a str {
     if given.is_empty() { otherwise } else { given }
 }
 
+mod fixed;
 #[cfg(test)]
 mod tests;

@@ -1,8 +1,6 @@
 //! Get (REPLICATION.md, section 4): the local replica first, its summary to the others, hedged when they are
 //! slow. Where replies differ, the read goes on in `read_repair.rs`.
 
-use bytes::Bytes;
-
 use super::read_merge::{ReadMerge, Verdict};
 use super::read_repair::ReadRepair;
 use super::read_reply::reply_of;
@@ -11,15 +9,12 @@ use super::stopwatch::Stopwatch;
 use crate::config::ReadFanout;
 use crate::failpoints::{self, PlantedBug};
 use crate::failure::PeerState;
-use crate::limits::ANSWER_VALUES_LEN_MAX;
 use crate::merkle::LeafSum;
-use crate::message::client::{ClientReply, ExplainStep, Got, RequestError};
+use crate::message::client::{ClientReply, ExplainStep, RequestError};
 use crate::quorum::{Places, Progress, Tracker};
-use crate::replica::{
-    Action, ClientWrite, Excerpt, RecordReply, ReplicaError, ReplicaReply, Summary, siblings_of,
-};
+use crate::replica::{Action, ClientWrite, RecordReply, ReplicaError, ReplicaReply, Summary};
 use crate::time::Moment;
-use crate::version::{History, Record};
+use crate::version::History;
 
 #[derive(Debug)]
 pub(super) struct Read {

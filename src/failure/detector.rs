@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::latency::Latencies;
 use super::peer::Peer;
 use super::probes::Probes;
-use super::state::{Cause, Health, PeerState};
+use super::state::{Cause, Health};
+use super::{Latencies, PeerState};
 use crate::node::NodeId;
 use crate::time::Moment;
 

@@ -23,7 +23,6 @@
 //! blame for replies that it has not read.
 
 mod detector;
-mod latency;
 mod outages;
 mod overview;
 mod peer;
@@ -31,8 +30,8 @@ mod probes;
 mod silence;
 mod state;
 
+pub use cartwheel_wire::failure::*;
 pub use detector::{Away, Class, Detector, DetectorOptions};
-pub use latency::{Latencies, Latency};
 pub use overview::Overview;
 pub use silence::{Look, Silence};
-pub use state::{Cause, Health, PeerState};
+pub use state::{Cause, Health};

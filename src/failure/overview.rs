@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::state::{Cause, Health, PeerState};
+use super::PeerState;
+use super::state::{Cause, Health};
 use crate::node::{NodeId, ShardId};
 
 /// The state of each peer by shard, and which changes are worth a line in the log.

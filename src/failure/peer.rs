@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use super::latency::{Latencies, Latency};
 use super::outages::Outages;
 use super::probes::Probes;
-use super::state::{Cause, Health, PeerState};
+use super::state::{Cause, Health};
+use super::{Latencies, Latency, PeerState};
 use crate::failpoints::{self, PlantedBug};
 use crate::time::Moment;
 

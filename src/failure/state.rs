@@ -3,23 +3,8 @@
 use std::fmt;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-
+use crate::failure::PeerState;
 use crate::time::Moment;
-
-/// The state of a peer, the best first.
-#[derive(
-    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
-)]
-pub enum PeerState {
-    /// It gets every request.
-    #[default]
-    Up,
-    /// It gets writes, and reads that no other peer can answer.
-    Slow,
-    /// It gets probes, and requests that no other peer can answer.
-    Down,
-}
 
 /// The reason for a state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,16 +55,6 @@ impl Health {
         since: Moment::from_micros(0),
         outages: 0,
     };
-}
-
-impl fmt::Display for PeerState {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Up => "up",
-            Self::Slow => "slow",
-            Self::Down => "down",
-        })
-    }
 }
 
 impl fmt::Display for Cause {

@@ -9,7 +9,6 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::claim::Candidate;
 use super::paxos::Value;
 use super::{EpochRecord, Lineage, Metadata, PreferenceList};
-use crate::bucket::Bucket;
 use crate::limits::EPOCHS_PER_LINEAGE;
 use crate::node::NodeId;
 

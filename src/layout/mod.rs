@@ -9,7 +9,6 @@ mod history;
 mod lineage;
 pub mod paxos;
 mod placement;
-mod view;
 mod zoning;
 
 use std::collections::BTreeSet;
@@ -25,12 +24,11 @@ use crate::message::{DecodeError, Kind, decode, encode};
 use crate::node::NodeId;
 use crate::quorum::{Places, Zones};
 
+pub use cartwheel_wire::layout::*;
 pub use epoch::{Epoch, FormerMember, Member, Turn};
-pub use history::{EpochRecord, MemberEvent};
 pub use lineage::Lineage;
 pub use metadata::Metadata;
 pub use placement::Placement;
-pub use view::{Phase, UnknownPhase, View};
 
 /// The nodes of a partition in order of preference: the first n own its keys.
 pub type PreferenceList = Arc<[NodeId]>;

@@ -8,9 +8,9 @@
 //! bucket and has a checksum.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::CursorError;
 use crate::key::{BucketId, PartitionId};
 use crate::store::{SliceId, StoredKey};
 
@@ -26,38 +26,6 @@ pub(super) struct Cursor {
     pub(super) bucket: BucketId,
     pub(super) partition: u16,
     pub(super) after: Bytes,
-}
-
-/// An invalid cursor.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-pub enum CursorError {
-    /// Too few bytes for a cursor.
-    #[error("{len} bytes are too few; a cursor has at least {len_min}")]
-    TooShort {
-        /// Its length.
-        len: u64,
-        /// The minimum length.
-        len_min: u64,
-    },
-    /// The checksum or the key is wrong.
-    #[error("it is damaged or does not come from a listing")]
-    Damaged,
-    /// It belongs to another bucket.
-    #[error("it belongs to bucket id {}, not to bucket id {}", .found.0, .wanted.0)]
-    OtherBucket {
-        /// The bucket that is listed.
-        wanted: BucketId,
-        /// The bucket of the cursor.
-        found: BucketId,
-    },
-    /// It belongs to a cluster with more partitions.
-    #[error("its partition {partition} is out of range: there are {partitions} partitions")]
-    NoPartition {
-        /// The partition of the cursor.
-        partition: u16,
-        /// The number of partitions.
-        partitions: u32,
-    },
 }
 
 /// The position of a cursor: the listing continues behind this stored key, or before the first key with

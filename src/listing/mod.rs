@@ -15,6 +15,7 @@ mod excerpt;
 mod owners;
 mod walk;
 
-pub use cursor::{CursorError, position_of};
+pub use cartwheel_wire::listing::CursorError;
+pub use cursor::position_of;
 pub use excerpt::Excerpt;
 pub use walk::{Listing, ListingStep, NotListed};

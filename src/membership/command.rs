@@ -1,7 +1,7 @@
 //! Which commands of operators a member takes.
 
+use super::MemberState;
 use super::list::MemberList;
-use super::member::MemberState;
 use super::presence::{Presence, Silence};
 use crate::message::client::MemberChange;
 use crate::node::NodeId;

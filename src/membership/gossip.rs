@@ -5,10 +5,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::MemberState;
 use super::contact::{Candidates, Contact};
 use super::heartbeats::{Beat, Heartbeats};
 use super::list::{MemberList, MemberVersions};
-use super::member::{Life, Member, MemberState, Profile, ProfileVersion, PublishedProfile};
+use super::member::{Life, Member, Profile, ProfileVersion, PublishedProfile};
 use super::presence::{PHI_DOWN, Presence};
 use super::wakefulness::Wakefulness;
 use crate::cluster::Progress;

@@ -5,8 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::MemberState;
 use super::heartbeats::Beat;
-use super::member::{Member, MemberState, ProfileVersion, StateCommand};
+use super::member::{Member, ProfileVersion, StateCommand};
 use crate::failpoints::{self, PlantedBug};
 use crate::limits::MEMBERS_MAX;
 use crate::message::{DecodeError, Kind, decode, encode};

@@ -4,10 +4,10 @@
 //! they are repeated.
 
 use std::cmp::Ordering;
-use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use super::MemberState;
 use crate::cluster::Progress;
 use crate::node::{IncarnationId, NodeId};
 use crate::store::DiskUsage;
@@ -141,30 +141,6 @@ impl Ord for StateCommand {
 impl PartialOrd for StateCommand {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
-    }
-}
-
-/// The state of a member. The order decides between concurrent commands.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum MemberState {
-    /// The node has started, and no operator has admitted it yet.
-    Joining,
-    /// The node is a member, whether it is up or not.
-    Active,
-    /// The node is to hand over its data.
-    Leaving,
-    /// The node is no member any more. The entry stays, or an outdated list would bring the node back.
-    Removed,
-}
-
-impl fmt::Display for MemberState {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.write_str(match self {
-            Self::Joining => "joining",
-            Self::Active => "active",
-            Self::Leaving => "leaving",
-            Self::Removed => "removed",
-        })
     }
 }
 

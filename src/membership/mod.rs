@@ -24,6 +24,7 @@ mod presence;
 mod wakefulness;
 
 pub use bootstrap::{Bootstrap, BootstrapError, StartAs, StartFacts};
+pub use cartwheel_wire::membership::MemberState;
 pub use command::{RefusedCommand, check_command, check_given_up, check_replaced};
 pub use contact::Contact;
 pub use gossip::{Gossip, GossipOptions, UnknownMember};
@@ -31,8 +32,7 @@ pub use heartbeats::Beat;
 pub use linked::{NamedBySeeds, linked_peers};
 pub use list::{MemberList, MemberVersions};
 pub use member::{
-    Life, Member, MemberSettings, MemberState, Profile, ProfileVersion, PublishedProfile,
-    StateCommand,
+    Life, Member, MemberSettings, Profile, ProfileVersion, PublishedProfile, StateCommand,
 };
 pub use peer_addresses::PeerAddresses;
 pub use presence::{PHI_DOWN, Presence, Silence};

@@ -12,9 +12,8 @@ use crate::merkle::TreeNode;
 use crate::message::hello::StoreState;
 use crate::node::NodeId;
 use crate::repair::SetSums;
-use crate::store::SliceId;
+use crate::store::{SliceId, StoreAge};
 use crate::time::WallTime;
-use crate::transfer::StoreAge;
 use crate::version::Origin;
 
 /// Reads the sums and clocks of all slices that the sender owns as well.

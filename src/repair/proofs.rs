@@ -4,10 +4,10 @@
 //! node has processed every write that the peer had at its start. If that holds for each pair of owners, they are
 //! equal in all writes from before the earliest of these starts.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use super::Exchanged;
-use crate::message::client::{RepairDescription, SliceProof};
+use crate::message::client::SliceProof;
 use crate::node::NodeId;
 use crate::store::SliceId;
 use crate::time::Moment;
@@ -34,20 +34,6 @@ impl Proofs {
             owners: u8::try_from(others.len() + 1).unwrap_or(u8::MAX),
             complete_ms: earliest.map(|began| now.since(began).as_millis() as u64),
         }
-    }
-}
-
-impl RepairDescription {
-    /// Takes back the proofs of partitions that can't be read: their trees still count the damaged records.
-    #[must_use]
-    pub fn with_unreadable(mut self, partitions: &BTreeSet<u16>) -> Self {
-        for slice in &mut self.slices {
-            slice
-                .complete_ms
-                .take_if(|_| partitions.contains(&slice.partition));
-        }
-        self.unreadable = partitions.iter().copied().collect();
-        self
     }
 }
 

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
-use crate::background::Foreground;
 use crate::counters::ScrubCounters;
 use crate::gc::SliceClocks;
 use crate::limits::{COUNTERS_KEPT_MAX, RANGE_BYTES_MAX};

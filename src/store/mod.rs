@@ -12,7 +12,6 @@
 
 mod batch;
 mod dirty_slice;
-mod disk_usage;
 mod hint_key;
 mod identity;
 mod range;
@@ -25,17 +24,17 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use crate::node::ShardId;
+
 pub use batch::{Batch, BatchEntry, Family};
+pub use cartwheel_wire::store::*;
 pub use dirty_slice::DirtySlice;
-pub use disk_usage::{DiskPressure, DiskUsage};
 pub use hint_key::{HintKey, hint_recorded, hint_value};
 pub use identity::{Identity, IdentityError, STORE_FORMAT};
 pub use range::{Range, RangeRead, successor};
 pub use sinks::Sinks;
 pub use stored_key::{SliceId, StoredKey, StoredKeyError};
 pub use unfinished::{Delivery, Loaded, Unfinished};
-
-use crate::node::ShardId;
 
 /// The durability at which a batch counts as committed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

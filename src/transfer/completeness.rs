@@ -6,11 +6,11 @@
 //!    └───────────── a peer remembers more than the store has: check ◄──────────────┘
 //! ```
 
-use super::{Rebuild, SliceState, StoreAge, StoreMark};
+use super::{Rebuild, SliceState, StoreMark};
 use crate::node::NodeId;
 use crate::repair::Exchanged;
 use crate::ring::Ring;
-use crate::store::SliceId;
+use crate::store::{SliceId, StoreAge};
 
 /// The mark of a store and the progress of its rebuild. A loss changes both at once.
 #[derive(Debug)]

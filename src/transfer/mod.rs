@@ -10,4 +10,4 @@ pub use cleanup::Cleanup;
 pub use completeness::Completeness;
 pub use rebalance::Takeover;
 pub use rebuild::{Rebuild, SliceState};
-pub use store_state::{StoreAge, StoreMark};
+pub use store_state::StoreMark;

@@ -11,10 +11,9 @@ use crate::layout::{Phase, View};
 use crate::membership::MemberList;
 use crate::message::hello::StoreState;
 use crate::node::NodeId;
-use crate::repair::{Exchange, Exchanged};
+use crate::repair::Exchanged;
 use crate::ring::Ring;
 use crate::store::SliceId;
-use crate::time::Moment;
 
 /// What a node has copied of its new slices.
 #[derive(Clone, Debug, Default)]

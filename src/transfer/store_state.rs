@@ -19,26 +19,7 @@ use crate::layout::Layout;
 use crate::limits::STARTS_KEPT_MAX;
 use crate::message::{DecodeError, Kind, decode, encode};
 use crate::node::{IncarnationId, NodeId, StoreId};
-
-/// A moment in the life of a store.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct StoreAge {
-    /// The store.
-    pub store: StoreId,
-    /// The number of the start of its node.
-    pub start: u64,
-    /// The incarnation since that start: a copy may have had another one with the same number.
-    pub incarnation: IncarnationId,
-    /// The comparisons since that start.
-    pub comparisons: u64,
-}
-
-impl StoreAge {
-    fn is_before(self, other: Self) -> bool {
-        self.store == other.store
-            && (self.start, self.comparisons) < (other.start, other.comparisons)
-    }
-}
+use crate::store::StoreAge;
 
 /// The mark, which a new store lacks.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,6 +1,5 @@
 //! Utilities without any knowledge of the store.
 
-pub(crate) mod messagepack;
 mod restart_budget;
 mod unordered_map;
 

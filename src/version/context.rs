@@ -10,18 +10,18 @@ use std::fmt;
 use std::hash::Hasher;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
 use siphasher::sip128::{Hasher128, SipHasher24};
 
 use super::fields::{DOT_LEN_MAX, FieldReader, FieldWriter};
 use super::{Ghosts, History, Stamp};
 use crate::failpoints::{self, PlantedBug};
 use crate::key::BucketId;
-use crate::limits::CONTEXT_LEN_MAX;
-use crate::util::messagepack::Malformed;
+use crate::limits::{CONTEXT_LEN_MAX, CONTEXT_LEN_MIN};
+use crate::message::messagepack::Malformed;
+use crate::version::ContextError;
 
 const FORMAT: u8 = 1;
-const BODY_AT: usize = 17;
+const BODY_AT: usize = CONTEXT_LEN_MIN;
 const FIELDS: u32 = 4;
 
 /// Bytes of a context beside its dots and ghosts, at most.
@@ -134,51 +134,6 @@ impl Context {
     /// Whether the context covers no dot.
     pub fn is_empty(&self) -> bool {
         self.history.is_empty()
-    }
-}
-
-/// Invalid context: this cluster did not make it for this key.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-pub enum ContextError {
-    /// Fewer bytes than format and signature take.
-    #[error("a context of {len} bytes is under the minimum of {BODY_AT}")]
-    TooShort {
-        /// Length in bytes.
-        len: u64,
-    },
-    /// More bytes than the limit.
-    #[error("a context of {len} bytes is over the limit of {limit}")]
-    TooLong {
-        /// Length in bytes.
-        len: u64,
-        /// The limit.
-        limit: u64,
-    },
-    /// Unsupported format.
-    #[error("context format {format} is unknown")]
-    UnknownFormat {
-        /// The format's number.
-        format: u8,
-    },
-    /// The signature does not match, or the body is malformed.
-    #[error("the signature does not match this cluster and key")]
-    Seal,
-    /// The context covers dots that the coordinator has not minted.
-    #[error("it covers dot {claimed} of an origin that has minted only {minted}")]
-    Ahead {
-        /// Greatest counter in the context.
-        claimed: u64,
-        /// Last counter that the origin has minted.
-        minted: u64,
-    },
-}
-
-impl ContextError {
-    fn too_long(len: usize) -> Self {
-        Self::TooLong {
-            len: len as u64,
-            limit: CONTEXT_LEN_MAX as u64,
-        }
     }
 }
 

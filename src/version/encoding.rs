@@ -18,7 +18,7 @@ use bytes::Bytes;
 
 use super::fields::{DOT_LEN_MAX, FieldReader, FieldWriter};
 use super::{Digest, Extras, Ghosts, Record, RecordError, Stamp, Value, Version};
-use crate::util::messagepack::Malformed;
+use crate::message::messagepack::Malformed;
 
 pub(super) const FORMAT: u8 = 1;
 const CRC_AT: usize = 1;

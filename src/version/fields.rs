@@ -8,7 +8,7 @@ use rmp::encode::ByteBuf;
 use serde::Deserialize;
 
 use super::{Attributes, Dot, History, Origin, RequestId};
-use crate::util::messagepack::Malformed;
+use crate::message::messagepack::Malformed;
 
 /// Reads fields in order; byte strings are slices of the body.
 #[derive(Clone, Copy)]

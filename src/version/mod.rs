@@ -15,10 +15,8 @@
 //! A retried write may have several dots: they are aliases of one version, and replacing one replaces
 //! all. [`Ghosts`] hold the ids of replaced writes, for attempts that arrive later.
 
-mod attributes;
 mod context;
 mod digest;
-mod dot;
 mod encoding;
 mod fields;
 mod ghosts;
@@ -28,24 +26,18 @@ mod merge;
 mod planted;
 mod record;
 mod record_error;
-mod request;
 mod retried;
 mod secret_digest;
-mod stamp;
 mod successor;
 mod unseen;
 mod version_vector;
 
-pub use attributes::Attributes;
-pub use context::{Context, ContextError, ContextSecret};
+pub use cartwheel_wire::version::*;
+pub use context::{Context, ContextSecret};
 pub use digest::Digest;
-pub use dot::{Dot, Origin};
 pub use ghosts::{EndedWrites, Ghosts};
 pub use history::History;
 pub use merge::Losses;
-pub use record::{ConflictRule, Extras, Record, Value, Version};
+pub use record::{Extras, Record, Value, Version};
 pub use record_error::RecordError;
-pub use request::RequestId;
-pub use secret_digest::SecretDigest;
-pub use stamp::{Issued, Stamp};
 pub(crate) use version_vector::VersionVector;

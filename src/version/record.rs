@@ -3,25 +3,12 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
 
 use super::{
     Attributes, Context, Digest, Dot, EndedWrites, Ghosts, History, Origin, RequestId, Stamp,
 };
 use crate::failpoints::{self, PlantedBug};
 use crate::limits::GHOSTS_MAX;
-
-/// Treatment of concurrent values of a key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum ConflictRule {
-    /// All are kept until a client resolves them.
-    Siblings,
-    /// The greatest (stamp, dot) wins; the losers are counted.
-    Lww,
-    /// Like `Siblings`, but a put without a context on an existing key is refused.
-    Refuse,
-}
 
 /// The result of one write, with all its attempts.
 #[derive(Clone, Debug, PartialEq, Eq)]

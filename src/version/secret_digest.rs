@@ -1,25 +1,16 @@
 //! Digest of the cluster's secret, for comparison between nodes and stores.
 
-use std::fmt;
 use std::hash::Hasher;
 
-use serde::{Deserialize, Serialize};
 use siphasher::sip128::{Hasher128, SipHasher24};
 
 use super::ContextSecret;
 use crate::node::ClusterId;
+use crate::version::SecretDigest;
 
 /// Domain separator. The signed bytes of a context begin with a bucket id and a key length. Read that
 /// way, this text gives a length over the number of bytes, so no digest is the signature of a context.
 const PURPOSE: &[u8] = b"digest of the secret";
-
-/// SipHash-2-4 (128 bits) of the cluster id, keyed with the secret.
-///
-/// It only compares secrets. It does not prove knowledge of one: anyone who has seen the digest can
-/// send it.
-#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(transparent)]
-pub struct SecretDigest(#[serde(with = "serde_bytes")] pub [u8; 16]);
 
 impl ContextSecret {
     /// The digest of this secret in a cluster.
@@ -28,20 +19,6 @@ impl ContextSecret {
         hasher.write(PURPOSE);
         hasher.write(&cluster.0.to_be_bytes());
         SecretDigest(hasher.finish128().as_bytes())
-    }
-}
-
-/// Shows the first 32 bits: enough to distinguish the secrets of a few nodes.
-impl fmt::Display for SecretDigest {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let [a, b, c, d, ..] = self.0;
-        write!(out, "{a:02x}{b:02x}{c:02x}{d:02x}…")
-    }
-}
-
-impl fmt::Debug for SecretDigest {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "{self}")
     }
 }
 

@@ -6,7 +6,8 @@ use std::collections::BTreeSet;
 use crate::workspace;
 
 /// Each with the sentence why it may be there.
-const ALLOWED: [(&str, &str); 12] = [
+const ALLOWED: [(&str, &str); 13] = [
+    ("cartwheel-wire", "the types that clients share"),
     (
         "bytes",
         "values travel from frame to store as slices of one buffer",
@@ -48,12 +49,20 @@ const ALLOWED: [(&str, &str); 12] = [
 #[test]
 fn the_core_depends_on_nothing_outside_its_list() {
     let allowed: BTreeSet<_> = ALLOWED.iter().map(|(name, _)| (*name).to_owned()).collect();
-    let actual = dependencies(&workspace::manifest("."));
+    let mut actual = dependencies(&workspace::manifest("."));
+    actual.extend(dependencies(&workspace::manifest("wire")));
     let strangers: Vec<_> = actual.difference(&allowed).collect();
     assert!(
         strangers.is_empty(),
         "not in the list of tests/architecture: {strangers:?}"
     );
+}
+
+#[test]
+fn the_client_depends_on_the_wire_types_alone() {
+    let mut ours = dependencies(&workspace::manifest("clients/rust"));
+    ours.retain(|name| name.starts_with("cartwheel"));
+    assert_eq!(Vec::from_iter(ours), ["cartwheel-wire"]);
 }
 
 /// So that the list above says what is, and not what once was.

@@ -17,7 +17,8 @@ const CYCLE_MAX: usize = 4;
 const ARROWS_MAX: usize = 45;
 
 /// The packages, by the folder of their `lib.rs`.
-const PACKAGES: [&str; 6] = [
+const PACKAGES: [&str; 7] = [
+    "wire",
     "src",
     "actors",
     "storage",

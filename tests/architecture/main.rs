@@ -1,5 +1,6 @@
 //! The rules of the house that no compiler checks, each with the sentence why.
 
+mod background;
 mod biased_select;
 mod core_dependencies;
 mod cycles;

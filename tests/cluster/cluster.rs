@@ -178,7 +178,7 @@ impl Cluster {
 
     /// The settings that all nodes have in common.
     pub fn settings(&self) -> FixedSettings {
-        FixedSettings::of(&config(0, &self.network.ports, ""))
+        config(0, &self.network.ports, "").fixed_settings()
     }
 
     /// Makes all actors of a name panic on one node, and waits until they have restarted.

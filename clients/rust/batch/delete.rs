@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel::message::client::{
-    Delete, DeleteBatch as DeleteBatchMessage, Deleted, QuorumOptions,
+use cartwheel_wire::message::client::{
+    Delete, DeleteBatch as DeleteBatchMessage, Deleted, QuorumOptions, RequestError,
 };
-use cartwheel::version::RequestId;
+use cartwheel_wire::version::RequestId;
 
 use super::Item;
 use crate::attempts::Effect;
@@ -17,7 +17,6 @@ use crate::restamping::Stamped;
 use crate::shared::Target;
 use crate::write_clock::WriteClock;
 use crate::write_id;
-use cartwheel::message::client::RequestError;
 
 /// Deletes from several keys, each with its own outcome, in the order of the items.
 #[derive(Clone, Debug)]

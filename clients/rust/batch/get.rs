@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel::message::client::{Get, GetBatch as GetBatchMessage, Got, QuorumOptions};
+use cartwheel_wire::message::client::{Get, GetBatch as GetBatchMessage, Got, QuorumOptions};
 
 use super::Item;
 use crate::attempts::Effect;

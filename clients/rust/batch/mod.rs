@@ -8,18 +8,17 @@ mod get;
 mod part;
 mod put;
 
-use cartwheel::limits::BATCH_ITEMS_MAX;
-use cartwheel::message::Message;
-use cartwheel::message::client::Outcomes;
+use cartwheel_wire::limits::BATCH_ITEMS_MAX;
+use cartwheel_wire::message::Message;
+use cartwheel_wire::message::client::{Outcomes, RequestError};
 use futures::stream::{StreamExt, iter};
+use part::Part;
 
 use crate::attempts::Effect;
 use crate::error::Error;
 use crate::exchange::Exchange;
 use crate::time_limit::TimeLimit;
 use crate::write_clock::WriteClock;
-use cartwheel::message::client::RequestError;
-use part::Part;
 
 pub use delete::{DeleteBatch, DeleteItem};
 pub use get::GetBatch;
@@ -97,7 +96,7 @@ fn cut<I: Item>(items: Vec<I>) -> Vec<Vec<I>> {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use cartwheel::message::client::{Get, QuorumOptions};
+    use cartwheel_wire::message::client::{Get, QuorumOptions};
 
     use super::*;
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cartwheel::message::client::{Outcomes, RequestError};
+use cartwheel_wire::message::client::{Outcomes, RequestError};
 use tokio::time::sleep;
 
 use super::Item;

@@ -3,8 +3,10 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel::message::client::{Put, PutBatch as PutBatchMessage, PutDone, QuorumOptions};
-use cartwheel::version::{Attributes, RequestId};
+use cartwheel_wire::message::client::{
+    Put, PutBatch as PutBatchMessage, PutDone, QuorumOptions, RequestError,
+};
+use cartwheel_wire::version::{Attributes, RequestId};
 
 use super::Item;
 use crate::attempts::Effect;
@@ -16,7 +18,6 @@ use crate::restamping::Stamped;
 use crate::shared::Target;
 use crate::write_clock::WriteClock;
 use crate::write_id;
-use cartwheel::message::client::RequestError;
 
 /// Writes of several values, each with its own outcome, in the order of the items.
 #[derive(Clone, Debug)]

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel::message::Kind;
-use cartwheel::message::frame::{Flags, Frame};
+use cartwheel_wire::message::Kind;
+use cartwheel_wire::message::frame::{Flags, Frame};
 use slab::Slab;
 use tokio::sync::oneshot;
 use tokio::time::Instant;

@@ -22,8 +22,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use calls::{Calls, Entered, Lost};
-use cartwheel::message::Kind;
-use cartwheel::message::frame::{Flags, Frame, HEADER_LEN};
+use cartwheel_wire::message::Kind;
+use cartwheel_wire::message::frame::{Flags, Frame, HEADER_LEN};
 use tokio::sync::{Notify, Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout_at};
 
@@ -181,8 +181,8 @@ impl Drop for Entry<'_> {
 mod tests {
     use std::time::Duration;
 
-    use cartwheel::message::hello::Welcome;
-    use cartwheel::node::{IncarnationId, NodeId, StoreId};
+    use cartwheel_wire::message::hello::Welcome;
+    use cartwheel_wire::node::{IncarnationId, NodeId, StoreId};
     use futures::FutureExt;
 
     use super::*;
@@ -198,7 +198,7 @@ mod tests {
             incarnation: IncarnationId(3),
             credits: 1,
             frame_limit: 100,
-            state: cartwheel::message::hello::StoreState::Complete,
+            state: cartwheel_wire::message::hello::StoreState::Complete,
             remembered: None,
         };
         let connection = Connection::new(welcome);

@@ -4,10 +4,10 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use cartwheel::limits::ANSWER_FRAME_LEN_MAX;
-use cartwheel::message::frame::{Flags, Frame, Parsed};
-use cartwheel::message::hello::{Hello, Welcome};
-use cartwheel::message::{Message, decode, encode, encode_as};
+use cartwheel_wire::limits::ANSWER_FRAME_LEN_MAX;
+use cartwheel_wire::message::frame::{Flags, Frame, Parsed};
+use cartwheel_wire::message::hello::{Hello, Welcome};
+use cartwheel_wire::message::{Message, decode, encode_as};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::timeout;

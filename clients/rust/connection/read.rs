@@ -1,9 +1,9 @@
 //! Reader of a connection: passes each complete frame to its call.
 
 use bytes::BytesMut;
-use cartwheel::limits::ANSWER_FRAME_LEN_MAX;
-use cartwheel::message::decode;
-use cartwheel::message::frame::{Flags, Frame, Parsed};
+use cartwheel_wire::limits::ANSWER_FRAME_LEN_MAX;
+use cartwheel_wire::message::decode;
+use cartwheel_wire::message::frame::{Flags, Frame, Parsed};
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::time::Instant;
 

@@ -3,7 +3,7 @@
 use std::io;
 
 use bytes::BytesMut;
-use cartwheel::message::frame::Frame;
+use cartwheel_wire::message::frame::Frame;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 
 use super::{Connection, outbox_weight};

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use cartwheel::entropy::Entropy;
-use cartwheel::failure::{Latency, PeerState};
-use cartwheel::message::Access;
-use cartwheel::time::Moment;
+use cartwheel_wire::entropy::Entropy;
+use cartwheel_wire::failure::{Latency, PeerState};
+use cartwheel_wire::message::Access;
+use cartwheel_wire::time::Moment;
 
 /// The shortest pause: a node restarts in a second or two.
 const PAUSE_MIN: Duration = Duration::from_millis(20);

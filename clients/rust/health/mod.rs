@@ -17,11 +17,10 @@ mod endpoint;
 
 use std::time::Duration;
 
-use cartwheel::entropy::Entropy;
-use cartwheel::failure::{Latencies, PeerState};
-use cartwheel::message::Access;
-use cartwheel::time::Moment;
-
+use cartwheel_wire::entropy::Entropy;
+use cartwheel_wire::failure::{Latencies, PeerState};
+use cartwheel_wire::message::Access;
+use cartwheel_wire::time::Moment;
 use endpoint::Endpoint;
 
 /// The first pause of a slow endpoint: each of its tries costs a request some time.

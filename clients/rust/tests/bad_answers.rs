@@ -1,11 +1,11 @@
 //! Replies that violate the protocol.
 
 use bytes::Bytes;
-use cartwheel::limits::ANSWER_FRAME_LEN_MAX;
-use cartwheel::message::client::{Get, Put};
-use cartwheel::message::frame::{FRAME_VERSION, Flags, FrameError};
-use cartwheel::message::{Message, encode};
 use cartwheel_client::{BadAnswer, Client, Error, RequestError};
+use cartwheel_wire::limits::ANSWER_FRAME_LEN_MAX;
+use cartwheel_wire::message::client::{Get, Put};
+use cartwheel_wire::message::frame::{FRAME_VERSION, Flags, FrameError};
+use cartwheel_wire::message::{Message, encode};
 use futures::future::join;
 
 use crate::script::{Node, found, reply};

@@ -1,10 +1,10 @@
 //! Batches: an outcome for each item, in order.
 
 use bytes::Bytes;
-use cartwheel::message::client::{
+use cartwheel_client::{AttemptError, BadAnswer, Context, Error, PutItem, RequestError};
+use cartwheel_wire::message::client::{
     DeleteBatch, Deleted, GetBatch, Outcomes, PutBatch, PutDone, QuorumOptions,
 };
-use cartwheel_client::{AttemptError, BadAnswer, Context, Error, PutItem, RequestError};
 use futures::future::join;
 
 use crate::script::{Node, body, found};

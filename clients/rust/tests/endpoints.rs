@@ -4,11 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
-use cartwheel::message::Kind;
-use cartwheel::message::client::RequestError;
-use cartwheel::message::encode;
-use cartwheel::message::frame::{Flags, Frame};
 use cartwheel_client::{Client, Error};
+use cartwheel_wire::message::client::RequestError;
+use cartwheel_wire::message::frame::{Flags, Frame};
+use cartwheel_wire::message::{Kind, encode};
 use futures::future::{join, join_all};
 use tokio::net::TcpListener;
 use tokio::time::timeout;

@@ -5,11 +5,11 @@ use std::net::Ipv4Addr;
 use std::rc::Rc;
 use std::time::Duration;
 
-use cartwheel::message::client::{BucketList, MemberDescription, Ring, RingDescription};
-use cartwheel::message::frame::Flags;
-use cartwheel::message::{Message, encode};
-use cartwheel::node::NodeId;
 use cartwheel_client::Client;
+use cartwheel_wire::message::client::{BucketList, MemberDescription, Ring, RingDescription};
+use cartwheel_wire::message::frame::Flags;
+use cartwheel_wire::message::{Message, encode};
+use cartwheel_wire::node::NodeId;
 use turmoil::net::TcpListener;
 
 use crate::script::{Session, found, reply, welcome};

@@ -73,11 +73,11 @@ async fn large_values_are_sent_intact_even_beyond_the_size_of_the_outbox() {
     let script = async {
         for _ in 0..4 {
             let question = session.next().await;
-            let put: cartwheel::message::client::Put = crate::script::body(&question);
+            let put: cartwheel_wire::message::client::Put = crate::script::body(&question);
             assert_eq!(put.value, value);
             let context = put.key;
             let explain = None;
-            let done = cartwheel::message::client::PutDone { context, explain };
+            let done = cartwheel_wire::message::client::PutDone { context, explain };
             session.answer(&question, &done).await;
         }
     };

@@ -1,10 +1,10 @@
 //! Request ids set by the caller.
 
-use cartwheel::message::client::{
+use cartwheel_client::{Context, DeleteItem, PutItem, RequestId};
+use cartwheel_wire::message::client::{
     DeleteBatch, Deleted, Outcomes, Put, PutBatch, PutDone, RequestError,
 };
-use cartwheel::message::frame::Flags;
-use cartwheel_client::{Context, DeleteItem, PutItem, RequestId};
+use cartwheel_wire::message::frame::Flags;
 use futures::future::join;
 
 use crate::script::{Node, body};

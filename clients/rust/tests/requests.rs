@@ -1,13 +1,13 @@
 //! Encoding of requests and decoding of replies.
 
 use bytes::Bytes;
-use cartwheel::message::client::{
+use cartwheel_client::{BucketId, BucketPolicy, Client, ClusterId, Context, NodeId};
+use cartwheel_wire::message::client::{
     BucketCreate, BucketDescription, BucketList, Delete, Deleted, Explain, Get, Got, List, Listed,
     Locate, Located, Put, PutDone, QuorumOptions, Ring, RingDescription,
 };
-use cartwheel::message::hello::Speaker;
-use cartwheel::version::Attributes;
-use cartwheel_client::{BucketId, BucketPolicy, Client, ClusterId, Context, NodeId};
+use cartwheel_wire::message::hello::Speaker;
+use cartwheel_wire::version::Attributes;
 use futures::StreamExt;
 use futures::future::join;
 use serde::Serialize;

@@ -4,8 +4,8 @@ use std::io::Read;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cartwheel::message::client::{Put, PutDone};
 use cartwheel_client::{Error, NodeId, RequestError};
+use cartwheel_wire::message::client::{Put, PutDone};
 use futures::future::join;
 use tokio::time::Instant;
 use tracing::Level;

@@ -3,7 +3,7 @@
 use cartwheel::fixed_settings::FixedSettings;
 use cartwheel::message::hello::{Hello, PROTOCOL_VERSIONS, Speaker, StoreState, Welcome};
 use cartwheel::node::{IncarnationId, NodeId, StoreId};
-use cartwheel::transfer::StoreAge;
+use cartwheel::store::StoreAge;
 use cartwheel::version::SecretDigest;
 
 use super::{Example, reply, request};

@@ -12,9 +12,8 @@ use cartwheel::message::tree::{
 };
 use cartwheel::node::{IncarnationId, NodeId, StoreId};
 use cartwheel::repair::SetSums;
-use cartwheel::store::SliceId;
+use cartwheel::store::{SliceId, StoreAge};
 use cartwheel::time::WallTime;
-use cartwheel::transfer::StoreAge;
 use cartwheel::version::{Dot, Origin};
 
 use super::{Example, reply, request};

@@ -6,7 +6,7 @@ use cartwheel::limits::{CLIENT_FRAME_LEN_MAX, SESSION_REQUESTS_MAX};
 use cartwheel::message::client::{Get, Got, Put, PutDone, QuorumOptions, RequestError, Sibling};
 use cartwheel::message::frame::{Flags, Frame};
 use cartwheel::message::hello::{Hello, PROTOCOL_VERSIONS, Speaker, StoreState, Welcome};
-use cartwheel::message::{Kind, Message, encode, encode_as};
+use cartwheel::message::{Kind, Message, encode_as};
 use cartwheel::node::{IncarnationId, NodeId, StoreId};
 use cartwheel::version::{Attributes, Context, ContextSecret, Dot, Origin, RequestId, Stamp};
 use serde::Serialize;

@@ -26,8 +26,7 @@ use cartwheel::message::client::{
 };
 use cartwheel::message::hello::{Hello, Speaker, StoreState, Welcome};
 use cartwheel::message::{Kind, TABLE};
-use cartwheel::store::DiskUsage;
-use cartwheel::transfer::StoreAge;
+use cartwheel::store::{DiskUsage, StoreAge};
 use cartwheel::version::{Attributes, ConflictRule, ContextError, Dot, Issued};
 
 use super::document::Document;

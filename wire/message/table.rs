@@ -7,77 +7,79 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::message::client::{Jobs, JobsChange, JobsDescription, MemberChange, RepairNow};
-
-/// Passes the rows of the table to another macro.
+/// Passes the rows of the table to another macro. The core binds the rows of nodes to its types.
+#[doc(hidden)]
+#[macro_export]
 macro_rules! with_messages {
     ($then:ident) => {
         $then! {
-            1 Hello => Welcome: Anyone Handshake Read;
-            16 Get => Got: Client Hot Read;
-            17 Put => PutDone: Client Hot Write;
-            18 Delete => Deleted: Client Hot Write;
-            19 List => Listed: Client Cold Read;
-            20 GetBatch => Outcomes<Got>: Client Batch Read;
-            21 PutBatch => Outcomes<PutDone>: Client Batch Write;
-            22 DeleteBatch => Outcomes<Deleted>: Client Batch Write;
-            32 BucketCreate => BucketDescription: Client Cold Write;
-            33 BucketList => Vec<BucketDescription>: Client Cold Read;
-            34 Status => StatusDescription: Client Cold Read;
-            35 Ring => RingDescription: Client Cold Read;
-            36 Locate => Located: Client Cold Read;
-            37 Hints => HintsDescription: Client Cold Read;
-            38 Counters => CountersDescription: Client Cold Read;
-            39 Repair => RepairDescription: Client Cold Read;
-            40 Cluster => ClusterDescription: Client Cold Read;
-            41 LayoutPlan => PlannedLayout: Client Cold Read;
-            42 LayoutCommit => PlannedLayout: Client Cold Write;
-            43 LayoutStage => ClusterDescription: Client Cold Write;
-            44 LayoutHistory => Vec<EpochRecord>: Client Cold Read;
-            45 Jobs => JobsDescription: Client Cold Read;
-            46 Tombstone => TombstoneDescription: Client Cold Read;
-            47 Founding => FoundingDescription: Client Cold Read;
-            48 LayoutCancel => ClusterDescription: Client Cold Write;
-            49 RepairNow => RepairDescription: Client Cold Write;
-            50 MemberChange => ClusterDescription: Client Cold Write;
-            51 JobsChange => JobsDescription: Client Cold Write;
-            64 ReplicaPut => ReplicaStored: Node Hot Write;
-            65 ReplicaGet => ReplicaGot: Node Hot Read;
-            66 Forward => Forwarded: Node Hot Write;
-            67 ReplicaList => ReplicaListed: Node Cold Read;
-            68 HintPull => HintsPulled: Node Cold Write;
-            69 TreeRoots => TreeRootsRead: Node Cold Read;
-            70 TreeChildren => TreeChildrenRead: Node Cold Read;
-            71 RecordsPull => RecordsPulled: Node Cold Read;
-            72 SliceClocksQuery => SliceClocksRead: Node Cold Read;
-            83 ClockQuery => ClockReading: Node Cold Read;
-            84 MembersPull => MembersPulled: Node Cold Read;
-            85 MembersPush => (): Node Cold Write;
-            86 LayoutPull => LayoutState: Node Cold Read;
-            87 LayoutPrepare => Result<Promise<Epoch>, Refused>: Node Cold Write;
-            88 LayoutAccept => Result<Ballot, Refused>: Node Cold Write;
-            89 LayoutPropose => Epoch: Node Cold Write;
-            90 LayoutPush => (): Node Cold Write;
-            91 LayoutRemove => ClusterDescription: Node Cold Write;
-            92 CancelVote => Option<LayoutState>: Node Cold Write;
-            93 ReadinessQuery => Readiness: Node Cold Read;
+            clients {
+                1 Hello => Welcome: Anyone Handshake Read;
+                16 Get => Got: Client Hot Read;
+                17 Put => PutDone: Client Hot Write;
+                18 Delete => Deleted: Client Hot Write;
+                19 List => Listed: Client Cold Read;
+                20 GetBatch => Outcomes<Got>: Client Batch Read;
+                21 PutBatch => Outcomes<PutDone>: Client Batch Write;
+                22 DeleteBatch => Outcomes<Deleted>: Client Batch Write;
+                32 BucketCreate => BucketDescription: Client Cold Write;
+                33 BucketList => Vec<BucketDescription>: Client Cold Read;
+                34 Status => StatusDescription: Client Cold Read;
+                35 Ring => RingDescription: Client Cold Read;
+                36 Locate => Located: Client Cold Read;
+                37 Hints => HintsDescription: Client Cold Read;
+                38 Counters => CountersDescription: Client Cold Read;
+                39 Repair => RepairDescription: Client Cold Read;
+                40 Cluster => ClusterDescription: Client Cold Read;
+                41 LayoutPlan => PlannedLayout: Client Cold Read;
+                42 LayoutCommit => PlannedLayout: Client Cold Write;
+                43 LayoutStage => ClusterDescription: Client Cold Write;
+                44 LayoutHistory => Vec<EpochRecord>: Client Cold Read;
+                45 Jobs => JobsDescription: Client Cold Read;
+                46 Tombstone => TombstoneDescription: Client Cold Read;
+                47 Founding => FoundingDescription: Client Cold Read;
+                48 LayoutCancel => ClusterDescription: Client Cold Write;
+                49 RepairNow => RepairDescription: Client Cold Write;
+                50 MemberChange => ClusterDescription: Client Cold Write;
+                51 JobsChange => JobsDescription: Client Cold Write;
+            }
+            nodes {
+                64 ReplicaPut => ReplicaStored: Node Hot Write;
+                65 ReplicaGet => ReplicaGot: Node Hot Read;
+                66 Forward => Forwarded: Node Hot Write;
+                67 ReplicaList => ReplicaListed: Node Cold Read;
+                68 HintPull => HintsPulled: Node Cold Write;
+                69 TreeRoots => TreeRootsRead: Node Cold Read;
+                70 TreeChildren => TreeChildrenRead: Node Cold Read;
+                71 RecordsPull => RecordsPulled: Node Cold Read;
+                72 SliceClocksQuery => SliceClocksRead: Node Cold Read;
+                83 ClockQuery => ClockReading: Node Cold Read;
+                84 MembersPull => MembersPulled: Node Cold Read;
+                85 MembersPush => (): Node Cold Write;
+                86 LayoutPull => LayoutState: Node Cold Read;
+                87 LayoutPrepare => Result<Promise<Epoch>, Refused>: Node Cold Write;
+                88 LayoutAccept => Result<Ballot, Refused>: Node Cold Write;
+                89 LayoutPropose => Epoch: Node Cold Write;
+                90 LayoutPush => (): Node Cold Write;
+                91 LayoutRemove => ClusterDescription: Node Cold Write;
+                92 CancelVote => Option<LayoutState>: Node Cold Write;
+                93 ReadinessQuery => Readiness: Node Cold Read;
+            }
         }
     };
 }
 
-pub(super) use with_messages;
-
 macro_rules! entries {
-    ($($number:literal $message:ty => $reply:ty: $sender:ident $path:ident $access:ident;)*) => {
+    ($($group:ident { $($number:literal $message:ty => $reply:ty: $sender:ident $path:ident $access:ident;)* })*) => {
         /// Every message of this version, by its number.
-        pub const TABLE: &[TableEntry] = &[$(TableEntry {
+        pub const TABLE: &[TableEntry] = &[$($(TableEntry {
             kind: Kind($number),
             name: stringify!($message),
             reply: stringify!($reply),
             sender: Sender::$sender,
             path: Path::$path,
             access: Access::$access,
-        },)*];
+        },)*)*];
     };
 }
 

@@ -1,5 +1,7 @@
 //! The comparisons of a node with the other owners of its keys.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use crate::node::NodeId;
@@ -59,4 +61,18 @@ pub struct PeerComparisons {
     pub compared: u64,
     /// Why the last one was not complete.
     pub error: Option<String>,
+}
+
+impl RepairDescription {
+    /// Takes back the proofs of partitions that can't be read: their trees still count the damaged records.
+    #[must_use]
+    pub fn with_unreadable(mut self, partitions: &BTreeSet<u16>) -> Self {
+        for slice in &mut self.slices {
+            slice
+                .complete_ms
+                .take_if(|_| partitions.contains(&slice.partition));
+        }
+        self.unreadable = partitions.iter().copied().collect();
+        self
+    }
 }

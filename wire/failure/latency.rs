@@ -50,7 +50,7 @@ impl Latency {
 
     /// A coarse measure for the choice between peers: one more for each doubling. Below a quarter of a
     /// millisecond, and where nothing is known, it is the lowest.
-    pub(super) fn magnitude(&self, now: Moment) -> u32 {
+    pub fn magnitude(&self, now: Moment) -> u32 {
         let micros = self.micros(now).unwrap_or(0);
         micros.max(256).ilog2()
     }

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::Kind;
-use crate::util::messagepack;
+use crate::message::messagepack;
 
 /// Room for a small value with its context: from nothing, such a body would be moved six times.
 const FIRST_CAPACITY: usize = 384;

@@ -10,7 +10,7 @@ const DEPTH_MAX: usize = 16;
 const CAUSE_LEN_MAX: usize = 200;
 
 /// Decodes one value; its slices are slices of the body.
-pub(crate) fn read<'body, T: Deserialize<'body>>(body: &'body [u8]) -> Result<T, Malformed> {
+pub fn read<'body, T: Deserialize<'body>>(body: &'body [u8]) -> Result<T, Malformed> {
     let mut reader = rmp_serde::Deserializer::from_read_ref(body);
     reader.set_max_depth(DEPTH_MAX);
     let value = T::deserialize(&mut reader)?;
@@ -23,9 +23,9 @@ pub(crate) fn read<'body, T: Deserialize<'body>>(body: &'body [u8]) -> Result<T,
 
 /// Bytes that do not decode as the expected type.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Malformed {
+pub struct Malformed {
     /// The decoder's error.
-    pub(crate) cause: String,
+    pub cause: String,
 }
 
 impl From<rmp_serde::decode::Error> for Malformed {

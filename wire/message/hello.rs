@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::fixed_settings::FixedSettings;
 use crate::node::{IncarnationId, NodeId, StoreId};
-use crate::transfer::StoreAge;
+use crate::store::StoreAge;
 
 /// The protocol versions that this build speaks. A release that changes a message raises `max`, and keeps `min` for as
 /// long as rolling upgrades need it.

@@ -46,6 +46,9 @@ pub const N_DEFAULT: u8 = 3;
 /// The longest encoded context: a thousand origins; more means that no client ever read the key.
 pub const CONTEXT_LEN_MAX: usize = 64 * 1024;
 
+/// The format byte and the seal of a context that is not empty.
+pub const CONTEXT_LEN_MIN: usize = 17;
+
 /// The most items of a client's batch.
 pub const BATCH_ITEMS_MAX: usize = 1024;
 

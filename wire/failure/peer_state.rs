@@ -1,0 +1,29 @@
+//! The state of a peer, as one node or client sees it.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+/// The state of a peer, the best first.
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
+pub enum PeerState {
+    /// It gets every request.
+    #[default]
+    Up,
+    /// It gets writes, and reads that no other peer can answer.
+    Slow,
+    /// It gets probes, and requests that no other peer can answer.
+    Down,
+}
+
+impl fmt::Display for PeerState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Up => "up",
+            Self::Slow => "slow",
+            Self::Down => "down",
+        })
+    }
+}

@@ -1,0 +1,21 @@
+//! What clients and nodes of Cartwheel share: frames, the messages of clients, and the types and limits in them.
+//!
+//! The core re-exports each module under the same name. `docs/PROTOCOL.md` describes the bytes.
+
+pub mod bucket;
+pub mod counters;
+pub mod entropy;
+pub mod failpoints;
+pub mod failure;
+pub mod fixed_settings;
+pub mod key;
+pub mod layout;
+pub mod limits;
+pub mod listing;
+pub mod membership;
+pub mod message;
+pub mod node;
+pub mod quorum;
+pub mod store;
+pub mod time;
+pub mod version;

@@ -1,0 +1,44 @@
+//! Messages: one struct for each request, one for each reply, one line each in the table.
+//!
+//! The table also has the sender of each message, its path through a node, and whether it writes. A
+//! message names its reply type and its kind. The kind's number is on the wire, so it never changes and
+//! is never reused. Messages of clients can gain optional fields (decision 76); any other change of fields needs a new
+//! protocol version.
+
+pub mod client;
+mod codec;
+mod extensible;
+pub mod frame;
+pub mod hello;
+#[doc(hidden)]
+pub mod messagepack;
+mod table;
+
+use client::*;
+use hello::{Hello, Welcome};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::layout::EpochRecord;
+
+pub use codec::{DecodeError, decode, encode, encode_as};
+pub use table::{Access, Kind, Path, Sender, TABLE, TableEntry};
+
+/// A request to the local node or a remote one.
+pub trait Message: Serialize + DeserializeOwned {
+    /// Its number in the table.
+    const KIND: Kind;
+    /// Its reply.
+    type Reply: Serialize + DeserializeOwned;
+}
+
+macro_rules! bind_for_clients {
+    (clients { $($number:literal $message:ty => $reply:ty: $sender:ident $path:ident $access:ident;)* } nodes $nodes:tt) => {
+        $(impl Message for $message {
+            const KIND: Kind = Kind($number);
+            type Reply = $reply;
+        })*
+    };
+}
+
+crate::with_messages!(bind_for_clients);
