@@ -25,7 +25,7 @@ FAST := -p cartwheel -p cartwheel-wire -p cartwheel-actors -p cartwheel-client -
 # run. The planted bugs use one core, so the campaign runs beside them.
 CHECKS := demo test fmt-check lint doc planted+sim-short
 
-.PHONY: help demo setup tools install release measure test test-fast planted flips drill sim sim-cases sim-short golden bench compare figure8 check fmt fmt-check lint doc
+.PHONY: help demo setup tools install release measure test test-fast planted flips system-test sim sim-cases sim-short golden bench compare figure8 check fmt fmt-check lint doc
 .DEFAULT_GOAL := help
 
 help: ## list the targets
@@ -44,7 +44,7 @@ release: tools ## the program with full link-time optimisation, in target/releas
 	$(STATIC) cargo build --locked --release -p cartwheel-cli
 
 measure: tools ## optimised programs that link sooner, for measurements, in target/measure
-	$(STATIC) cargo build --profile measure -p cartwheel-cli -p cartwheel-drills
+	$(STATIC) cargo build --profile measure -p cartwheel-cli -p cartwheel-system-tests
 
 demo: setup ## three nodes, real data, one of them killed on the way
 	cargo build $(TESTED) --bin cartwheel
@@ -63,8 +63,8 @@ planted: setup ## each planted bug must turn a check red
 flips: setup ## bits that one disk of a cluster flips, none of which may reach anybody: RUNS=200 FROM=0
 	CARTWHEEL_FLIPS=$(or $(RUNS),200) CARTWHEEL_FLIPS_FROM=$(or $(FROM),0) cargo test $(TESTED) --test process flipped_bytes -- --nocapture
 
-drill: measure ## real processes in network namespaces, under load and faults: DRILL="matrix --runs 10", or DRILL=--help
-	@$(TARGET)/measure/drill --program $(TARGET)/measure/cartwheel $(DRILL)
+system-test: measure ## real processes in network namespaces, under load and faults: TEST="matrix --runs 10", or TEST=--help
+	@$(TARGET)/measure/system-test --program $(TARGET)/measure/cartwheel $(TEST)
 
 sim: ## simulated clusters: RUNS=1000 seeds of each kind, FROM=101, or SEED=7 with all that happens in it; KIND=bad-disks
 	cargo run --quiet --profile simulation -p cartwheel-simulation --bin campaign -- $(if $(SEED),--seed $(SEED),--runs $(or $(RUNS),100) --from $(or $(FROM),1)) $(if $(KIND),--kind $(KIND))

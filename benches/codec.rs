@@ -89,7 +89,7 @@ fn batches(criterion: &mut Criterion) {
         outranked: Vec::new(),
         view: View {
             epoch: 1,
-            phase: Phase::Settled,
+            phase: Phase::Stable,
         },
         stored: batch.items.iter().map(|item| item.operation).collect(),
         failed: Vec::new(),

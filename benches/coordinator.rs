@@ -10,10 +10,10 @@ use std::time::Duration;
 use cartwheel::bucket::Bucket;
 use cartwheel::config::ReadFanout;
 use cartwheel::coordination::{
-    ClientRequest, Coordinator, CoordinatorOptions, Demand, Effect as Wish,
+    ClientRequest, Coordinator, CoordinatorOptions, Effect as Wish, KeyRequest,
 };
 use cartwheel::entropy::Entropy;
-use cartwheel::layout::{Layout, Member, Phase, View};
+use cartwheel::layout::{Layout, LayoutMember, Phase, View};
 use cartwheel::message::client::{Get, QuorumOptions};
 use cartwheel::message::replica::{Address, ReplicaGetItem, ReplicaPutItem};
 use cartwheel::node::{NodeId, OperationId, ShardId};
@@ -29,7 +29,7 @@ use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 const SHARD: ShardId = ShardId(0);
 const VIEW: View = View {
     epoch: 1,
-    phase: Phase::Settled,
+    phase: Phase::Stable,
 };
 const NOW: Moment = Moment::from_micros(0);
 const CACHE_BYTES: usize = 64 * 1024 * 1024;
@@ -87,7 +87,7 @@ struct Cluster {
 impl Cluster {
     fn new(nodes: u64) -> Self {
         let ids: Vec<_> = (1..=nodes).map(NodeId).collect();
-        let member = |node| Member {
+        let member = |node| LayoutMember {
             node,
             client: String::new(),
             bridge: String::new(),
@@ -110,18 +110,18 @@ impl Cluster {
     }
 
     /// Runs requests, which come to the first node in one burst, to their answers.
-    fn run(&mut self, demands: Vec<Demand>) -> usize {
+    fn run(&mut self, key_requests: Vec<KeyRequest>) -> usize {
         self.answered = 0;
-        self.start(0, demands);
+        self.start(0, key_requests);
         self.finish()
     }
 
-    fn start(&mut self, at: usize, demands: Vec<Demand>) {
+    fn start(&mut self, at: usize, key_requests: Vec<KeyRequest>) {
         let mut wishes = Vec::new();
-        for (client, demand) in (0..).zip(demands) {
+        for (client, key_request) in (0..).zip(key_requests) {
             let request = ClientRequest {
                 client,
-                demand,
+                key_request,
                 deadline: NOW.after(Duration::from_secs(5)),
                 repeated: false,
                 forwarded_by: None,
@@ -137,7 +137,7 @@ impl Cluster {
         for number in 0..KEYS {
             let target = self.ring.locate("default", &key(number));
             let owner = target.expect("the bucket exists").owners()[0];
-            self.start(owner.0 as usize - 1, vec![Demand::Put(put(number))]);
+            self.start(owner.0 as usize - 1, vec![KeyRequest::Put(put(number))]);
             if (number as usize).is_multiple_of(16 * self.nodes.len()) {
                 self.finish();
             }
@@ -311,18 +311,18 @@ fn numbers(round: u32) -> impl Iterator<Item = u32> {
     (0..BATCH).map(move |at| (round * BATCH + at).wrapping_mul(40_503) % KEYS)
 }
 
-fn puts(round: u32) -> Vec<Demand> {
+fn puts(round: u32) -> Vec<KeyRequest> {
     let put = |number| {
         let mut put = put(number);
         put.request = RequestId::new(u128::from(round) << 64 | u128::from(number));
-        Demand::Put(put)
+        KeyRequest::Put(put)
     };
     numbers(round).map(put).collect()
 }
 
-fn gets(round: u32) -> Vec<Demand> {
+fn gets(round: u32) -> Vec<KeyRequest> {
     let get = |number| {
-        Demand::Get(Get {
+        KeyRequest::Get(Get {
             bucket: "default".to_owned(),
             key: key(number),
             context: bytes::Bytes::new(),

@@ -137,7 +137,7 @@ pub fn replica_put() -> ReplicaPut {
         sent: cartwheel::time::WallTime(1_800_000_000_000),
         view: View {
             epoch: 1,
-            phase: Phase::Settled,
+            phase: Phase::Stable,
         },
         items: (0..BATCH).map(item).collect(),
     }

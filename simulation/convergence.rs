@@ -13,7 +13,7 @@ use cartwheel::failpoints::switch_read_repair;
 use cartwheel::version::{Dot, Record, RecordError};
 
 use crate::disk::{is_whole, named};
-use crate::faults::{Saboteur, disk};
+use crate::faults::{FaultInjector, disk};
 use crate::history::{BucketKey, History};
 use crate::simulation::{Simulation, secs};
 
@@ -62,13 +62,13 @@ pub fn switch_off(simulation: &mut Simulation) -> Switch {
         Some(Alone::Hints) => {
             simulation.converges_within = Some(SETTLING);
             switch_read_repair(false);
-            configure(simulation, |repair| repair.compare_round_ms = NEVER_MS);
+            configure(simulation, |repair| repair.interval_ms = NEVER_MS);
         }
         Some(Alone::ReadRepair) => {
             simulation.strict = true;
             configure(simulation, |repair| {
                 repair.hint_round_ms = NEVER_MS;
-                repair.compare_round_ms = NEVER_MS;
+                repair.interval_ms = NEVER_MS;
             });
         }
         Some(Alone::AntiEntropy) => {
@@ -77,7 +77,7 @@ pub fn switch_off(simulation: &mut Simulation) -> Switch {
             switch_read_repair(false);
             configure(simulation, |repair| {
                 repair.hint_round_ms = NEVER_MS;
-                repair.compare_round_ms = COMPARE_MS;
+                repair.interval_ms = COMPARE_MS;
             });
         }
     }
@@ -95,35 +95,35 @@ fn configure(simulation: &mut Simulation, change: fn(&mut RepairSection)) {
 
 /// The owners of every key have the same record but for its ghosts; and but for a bit that flipped behind
 /// the back of a node that has the record in memory.
-pub fn compare_owners(saboteur: &Saboteur, when: &str) {
-    for (key, _) in differing(saboteur) {
-        let owners = saboteur.ledger.placement().owners(&key);
+pub fn compare_owners(fault_injector: &FaultInjector, when: &str) {
+    for (key, _) in differing(fault_injector) {
+        let owners = fault_injector.ledger.placement().owners(&key);
         let what = format!("the owners {owners:?} of {key} differ {when}");
-        saboteur.trace.fail(what);
+        fault_injector.trace.fail(what);
     }
 }
 
 /// The same before any read has repaired a key.
-pub fn compare_unread(saboteur: &Saboteur, alone: Option<Alone>) {
+pub fn compare_unread(fault_injector: &FaultInjector, alone: Option<Alone>) {
     if alone != Some(Alone::Hints) {
-        return compare_owners(saboteur, "before any read");
+        return compare_owners(fault_injector, "before any read");
     }
-    for (key, records) in differing(saboteur) {
-        if is_excused(&saboteur.history.borrow(), &key, &records) {
+    for (key, records) in differing(fault_injector) {
+        if is_excused(&fault_injector.history.borrow(), &key, &records) {
             let what = "a hint that was lost with its coordinator";
-            saboteur.history.borrow_mut().happened(what);
+            fault_injector.history.borrow_mut().happened(what);
             continue;
         }
-        saboteur.trace.fail(format!(
+        fault_injector.trace.fail(format!(
             "hints alone leave the owners of {key} with {records:?}"
         ));
     }
 }
 
 /// The keys whose owners have different records, with these.
-fn differing(saboteur: &Saboteur) -> Vec<(BucketKey, Vec<Found>)> {
-    let keys = saboteur.history.borrow().keys.clone().into_iter();
-    let records = keys.map(|key| (records(saboteur, &key), key));
+fn differing(fault_injector: &FaultInjector) -> Vec<(BucketKey, Vec<Found>)> {
+    let keys = fault_injector.history.borrow().keys.clone().into_iter();
+    let records = keys.map(|key| (records(fault_injector, &key), key));
     let differing =
         records.filter(|(records, _)| records.windows(2).any(|pair| pair[0] != pair[1]));
     differing.map(|(records, key)| (key, records)).collect()
@@ -131,14 +131,14 @@ fn differing(saboteur: &Saboteur) -> Vec<(BucketKey, Vec<Found>)> {
 
 type Found = Option<Result<Record, RecordError>>;
 
-fn records(saboteur: &Saboteur, key: &BucketKey) -> Vec<Found> {
-    let placement = saboteur.ledger.placement();
+fn records(fault_injector: &FaultInjector, key: &BucketKey) -> Vec<Found> {
+    let placement = fault_injector.ledger.placement();
     let stored = placement.stored(key);
     let owners = placement.owners(key).into_iter();
-    let whole = owners.map(|owner| disk(&saboteur.disks, owner).found(&stored));
+    let whole = owners.map(|owner| disk(&fault_injector.disks, owner).found(&stored));
     let whole = whole.filter(|record| record.as_ref().is_none_or(is_whole));
     whole
-        .map(|record| record.map(without_ghosts))
+        .map(|record| record.map(without_dedup_ids))
         .map(unless_deleted)
         .collect()
 }
@@ -148,8 +148,8 @@ fn unless_deleted(found: Found) -> Found {
     found.filter(|record| record.as_ref().map_or(true, |record| record.siblings() > 0))
 }
 
-fn without_ghosts(record: Bytes) -> Result<Record, RecordError> {
-    Record::decode(&record).map(|record| record.without_ghosts())
+fn without_dedup_ids(record: Bytes) -> Result<Record, RecordError> {
+    Record::decode(&record).map(|record| record.without_dedup_ids())
 }
 
 /// Whether an owner holds a late attempt of a put that the others know as replaced, since some of them have
@@ -171,8 +171,8 @@ fn has_forgotten_id(history: &History, key: &BucketKey, records: &[Found]) -> bo
 /// Whether an owner lacks a dot, or the mark of a retry, whose coordinator was lost before its hints were
 /// written; or has forgotten what it had not synced in a buffered bucket.
 fn is_excused(history: &History, key: &BucketKey, records: &[Found]) -> bool {
-    let mut forgotten = history.forgotten.iter();
-    if forgotten.any(|one| one.key == *key && one.until.is_none()) {
+    let mut purged = history.purged.iter();
+    if purged.any(|one| one.key == *key && one.until.is_none()) {
         return true;
     }
     if has_forgotten_id(history, key, records) {

@@ -79,7 +79,7 @@ impl Progress {
     }
 
     /// Whether the last look is due.
-    pub fn is_settled(&self) -> bool {
+    pub fn is_purgeable(&self) -> bool {
         let healed = self.healed_at.get();
         let settled = healed.is_some_and(|healed| now() >= healed + SETTLING);
         settled && !self.has_hints()
@@ -87,7 +87,7 @@ impl Progress {
 
     /// Waits for the last look.
     pub async fn settled(&self) {
-        while !self.is_settled() {
+        while !self.is_purgeable() {
             tokio::time::sleep(LOOK_EVERY).await;
         }
     }

@@ -20,7 +20,7 @@ use crate::cluster::{
 use crate::convergence::{Alone, compare_owners, compare_unread, switch_off};
 use crate::dice::Dice;
 use crate::disk::Disk;
-use crate::faults::{Ledger, Replacements, Saboteur, plan};
+use crate::faults::{FaultInjector, Ledger, Replacements, plan};
 use crate::history::SharedHistory;
 use crate::network::{LATENCY_MAX, Wires};
 use crate::panics;
@@ -37,27 +37,31 @@ pub fn run(mut simulation: Simulation) -> Report {
     let clients = std::mem::take(&mut simulation.clients);
     let cluster = cluster(&simulation, clients.len());
     let mut sim = network(&simulation);
-    let mut saboteur = saboteur(&simulation, &cluster, &clients);
-    nodes(&mut sim, &simulation, &mut saboteur);
+    let mut fault_injector = fault_injector(&simulation, &cluster, &clients);
+    nodes(&mut sim, &simulation, &mut fault_injector);
     for (host, code) in clients {
-        let killer = saboteur.killers.entry(host.clone()).or_default().clone();
+        let killer = fault_injector
+            .killers
+            .entry(host.clone())
+            .or_default()
+            .clone();
         let lives = Lives::new(on(&cluster, &host), code, killer);
         sim.host(host, move || lives.next());
     }
     let auditor = auditor(&mut sim, &simulation, &cluster);
-    let ended = sabotage(&mut sim, &mut saboteur, auditor, &simulation);
+    let ended = sabotage(&mut sim, &mut fault_injector, auditor, &simulation);
     if let Some(within) = simulation.settles_within.filter(|_| ended) {
-        settle(&mut sim, &mut saboteur, within);
+        settle(&mut sim, &mut fault_injector, within);
     }
     let length = sim.elapsed();
     drop(sim);
-    saboteur.look(length);
+    fault_injector.look(length);
     if ended {
-        compare(&saboteur);
+        compare(&fault_injector);
     }
-    saboteur.count_twins();
-    count(&saboteur);
-    drop(saboteur);
+    fault_injector.count_twins();
+    count(&fault_injector);
+    drop(fault_injector);
     let history = cluster.history.take();
     let mut report = Report::new(simulation.name, simulation.seed, history);
     report.trace = cluster.trace.lines();
@@ -121,11 +125,11 @@ fn network(simulation: &Simulation) -> Sim<'static> {
         .build()
 }
 
-fn saboteur(
+fn fault_injector(
     simulation: &Simulation,
     cluster: &Cluster,
     clients: &[(String, ClientCode)],
-) -> Saboteur {
+) -> FaultInjector {
     let (seed, nodes) = (simulation.seed, simulation.all_nodes());
     let empty = |node| {
         let dice = Dice::new(seed, &format!("{} store", name(node)));
@@ -147,7 +151,7 @@ fn saboteur(
     let placement = placement(simulation, &cluster.trace);
     history.borrow_mut().partition_bits = placement.partition_bits();
     let disks: Vec<_> = (1..=nodes).map(empty).collect();
-    Saboteur {
+    FaultInjector {
         habitats: Vec::new(),
         twins: Vec::new(),
         killers: BTreeMap::new(),
@@ -182,8 +186,8 @@ fn placement(simulation: &Simulation, trace: &Trace) -> Placement {
     Placement::new(simulation.nodes, bits)
 }
 
-fn nodes(sim: &mut Sim<'static>, simulation: &Simulation, saboteur: &mut Saboteur) {
-    for (node, disk) in (1..).zip(&saboteur.disks) {
+fn nodes(sim: &mut Sim<'static>, simulation: &Simulation, fault_injector: &mut FaultInjector) {
+    for (node, disk) in (1..).zip(&fault_injector.disks) {
         let habitat = Habitat {
             host: name(node),
             node,
@@ -196,14 +200,14 @@ fn nodes(sim: &mut Sim<'static>, simulation: &Simulation, saboteur: &mut Saboteu
             seed: simulation.seed,
             disk: Rc::clone(disk),
             machine: Machine::default(),
-            wires: saboteur.wires.clone(),
-            trace: saboteur.trace.clone(),
-            history: saboteur.history.clone(),
-            given_up: saboteur.given_up.clone(),
-            members: saboteur.members.clone(),
-            addresses: saboteur.addresses.clone(),
+            wires: fault_injector.wires.clone(),
+            trace: fault_injector.trace.clone(),
+            history: fault_injector.history.clone(),
+            given_up: fault_injector.given_up.clone(),
+            members: fault_injector.members.clone(),
+            addresses: fault_injector.addresses.clone(),
         };
-        saboteur.habitats.push(habitat.clone());
+        fault_injector.habitats.push(habitat.clone());
         sim.host(name(node), move || live(habitat.clone()));
     }
 }
@@ -242,93 +246,93 @@ fn auditor(sim: &mut Sim<'static>, simulation: &Simulation, cluster: &Cluster) -
 /// when all is healed. False if somebody waits for what never comes.
 fn sabotage(
     sim: &mut Sim<'static>,
-    saboteur: &mut Saboteur,
+    fault_injector: &mut FaultInjector,
     mut waiting: Option<Auditor>,
     simulation: &Simulation,
 ) -> bool {
     let (at_most, mut look_at) = (simulation.at_most, None);
     while sim.elapsed() <= at_most {
-        saboteur.act(sim);
-        if saboteur.progress.is_healed() {
-            let has_hints = has_hints(saboteur, simulation);
-            saboteur.progress.tell_of_hints(has_hints);
+        fault_injector.act(sim);
+        if fault_injector.progress.is_healed() {
+            let has_hints = has_hints(fault_injector, simulation);
+            fault_injector.progress.tell_of_hints(has_hints);
             let settling = simulation.converges_within.unwrap_or_default();
             look_at.get_or_insert(sim.elapsed() + settling);
         }
         let is_due = look_at.is_some_and(|at| at <= sim.elapsed());
-        let is_due = is_due && !saboteur.progress.has_hints();
+        let is_due = is_due && !fault_injector.progress.has_hints();
         if let Some(auditor) = waiting.take_if(|_| is_due) {
             if simulation.converges_within.is_some() {
-                compare_unread(saboteur, simulation.alone);
+                compare_unread(fault_injector, simulation.alone);
                 switch_read_repair(true);
             }
             sim.client(AUDITOR, auditor.look());
         }
-        if saboteur.progress.take_first_reads() {
-            compare_owners(saboteur, "after a read of each key");
+        if fault_injector.progress.take_first_reads() {
+            compare_owners(fault_injector, "after a read of each key");
         }
         match sim.step() {
             Ok(true) if waiting.is_none() => return true,
             Ok(_) => {}
             Err(error) => {
-                saboteur.trace.fail(format!("it broke off: {error}"));
+                fault_injector.trace.fail(format!("it broke off: {error}"));
                 return false;
             }
         }
     }
-    if saboteur.progress.has_hints() {
-        let hints: Vec<_> = saboteur
+    if fault_injector.progress.has_hints() {
+        let hints: Vec<_> = fault_injector
             .disks
             .iter()
             .flat_map(|disk| disk.hints())
             .collect();
         let what = format!("the fallbacks still have hints for owners: {hints:?}");
-        saboteur.trace.fail(what);
+        fault_injector.trace.fail(what);
     }
-    let at_work = saboteur.at_work(sim);
+    let at_work = fault_injector.at_work(sim);
     let what = format!("it does not end within {at_most:?}: {at_work:?} are still at work");
-    saboteur.trace.fail(what);
+    fault_injector.trace.fail(what);
     false
 }
 
 /// Whether a write may be missed by all owners: where fallbacks count, until all hints are delivered. Where
 /// hints alone make owners equal, all of them are waited for.
-fn has_hints(saboteur: &Saboteur, simulation: &Simulation) -> bool {
-    let history = saboteur.history.borrow();
+fn has_hints(fault_injector: &FaultInjector, simulation: &Simulation) -> bool {
+    let history = fault_injector.history.borrow();
     let mut buckets = history.buckets.values();
-    let mut disks = saboteur.disks.iter();
+    let mut disks = fault_injector.disks.iter();
     let are_needed = simulation.alone == Some(Alone::Hints)
         || buckets.any(|bucket| history.has_fallbacks(bucket));
     are_needed && disks.any(|disk| disk.store.memory().count(Family::Hints) > 0)
 }
 
 /// Every key was read from all its owners, and every node knows the same members.
-fn compare(saboteur: &Saboteur) {
-    compare_owners(saboteur, "at the end");
-    (1..=saboteur.history.borrow().nodes).for_each(|node| saboteur.check_store(node));
-    if !saboteur.members.agree() {
-        saboteur
+fn compare(fault_injector: &FaultInjector) {
+    compare_owners(fault_injector, "at the end");
+    (1..=fault_injector.history.borrow().nodes).for_each(|node| fault_injector.check_store(node));
+    if !fault_injector.members.agree() {
+        fault_injector
             .trace
             .fail("the member lists differ at the end".to_owned());
     }
-    let history = saboteur.history.borrow();
+    let history = fault_injector.history.borrow();
     for key in &history.keys {
         if !history.last.contains_key(key) {
-            saboteur
+            fault_injector
                 .trace
                 .fail(format!("nobody took a last look at {key}"));
         }
     }
 }
 
-fn count(saboteur: &Saboteur) {
-    let mut history = saboteur.history.borrow_mut();
-    for disk in &saboteur.disks {
+fn count(fault_injector: &FaultInjector) {
+    let mut history = fault_injector.history.borrow_mut();
+    for disk in &fault_injector.disks {
         for (what, count) in disk.store.met() {
             *history.happened.entry(what).or_default() += count;
         }
     }
-    let met = saboteur.wires.met();
+    let met = fault_injector.wires.met();
     history
         .happened
         .extend(met.into_iter().filter(|(_, count)| *count > 0));

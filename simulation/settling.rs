@@ -7,51 +7,54 @@ use cartwheel::version::Record;
 use turmoil::Sim;
 
 use crate::disk::values;
-use crate::faults::{Saboteur, disk};
+use crate::faults::{FaultInjector, disk};
 use crate::history::BucketKey;
 
 /// The time between two looks into the stores.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 /// Lets the healed cluster run until nothing is left over; fails the run if that takes longer, or changes a value.
-pub fn settle(sim: &mut Sim<'_>, saboteur: &mut Saboteur, within: Duration) {
+pub fn settle(sim: &mut Sim<'_>, fault_injector: &mut FaultInjector, within: Duration) {
     let (until, keys) = (
         sim.elapsed() + within,
-        saboteur.history.borrow().keys.clone(),
+        fault_injector.history.borrow().keys.clone(),
     );
-    let before: Vec<_> = keys.iter().map(|key| values_of(saboteur, key)).collect();
-    while let Some(left) = keys.iter().find_map(|key| left_over(saboteur, key)) {
+    let before: Vec<_> = keys
+        .iter()
+        .map(|key| values_of(fault_injector, key))
+        .collect();
+    while let Some(left) = keys.iter().find_map(|key| left_over(fault_injector, key)) {
         if sim.elapsed() > until {
-            return saboteur
+            return fault_injector
                 .trace
                 .fail(format!("{within:?} after the last look {left}"));
         }
         let next = sim.elapsed() + LOOK_EVERY;
         while sim.elapsed() < next {
-            saboteur.act(sim);
+            fault_injector.act(sim);
             if let Err(error) = sim.step() {
-                return saboteur.trace.fail(format!("it broke off: {error}"));
+                return fault_injector.trace.fail(format!("it broke off: {error}"));
             }
         }
     }
     for (key, before) in keys.iter().zip(before) {
-        let after = values_of(saboteur, key);
+        let after = values_of(fault_injector, key);
         if after != before {
-            saboteur.trace.fail(format!(
+            fault_injector.trace.fail(format!(
                 "{key} had {before:?} at the last look, and has {after:?}"
             ));
         }
     }
-    saboteur
+    fault_injector
         .history
         .borrow_mut()
         .happened("stores that ended with the same bytes");
 }
 
 /// The names of the values that any owner has.
-fn values_of(saboteur: &Saboteur, key: &BucketKey) -> BTreeSet<String> {
-    let placement = saboteur.ledger.placement();
-    let found = |owner| disk(&saboteur.disks, owner).found(&placement.stored(key));
+fn values_of(fault_injector: &FaultInjector, key: &BucketKey) -> BTreeSet<String> {
+    let placement = fault_injector.ledger.placement();
+    let found = |owner| disk(&fault_injector.disks, owner).found(&placement.stored(key));
     let all = placement
         .owners(key)
         .into_iter()
@@ -59,18 +62,18 @@ fn values_of(saboteur: &Saboteur, key: &BucketKey) -> BTreeSet<String> {
     all.map(|(_, name)| name).collect()
 }
 
-fn left_over(saboteur: &Saboteur, key: &BucketKey) -> Option<String> {
-    let placement = saboteur.ledger.placement();
+fn left_over(fault_injector: &FaultInjector, key: &BucketKey) -> Option<String> {
+    let placement = fault_injector.ledger.placement();
     let (stored, owners) = (placement.stored(key), placement.owners(key));
-    let first = disk(&saboteur.disks, owners[0]).found(&stored);
-    (1..).zip(&saboteur.disks).find_map(|(node, disk)| {
+    let first = disk(&fault_injector.disks, owners[0]).found(&stored);
+    (1..).zip(&fault_injector.disks).find_map(|(node, disk)| {
         let found = disk.found(&stored);
         let record = found.as_ref().map(Record::decode);
         let what = match (&record, owners.contains(&node)) {
             (Some(_), false) => "a stray record",
             (Some(Err(_)), _) => "a corrupt record",
             (Some(Ok(record)), _) if record.siblings() == 0 => "a tombstone",
-            (Some(Ok(record)), _) if !record.ghosts().is_empty() => "ghosts",
+            (Some(Ok(record)), _) if !record.dedup_ids().is_empty() => "ghosts",
             (_, true) if found != first => "other bytes than the first owner",
             _ => return None,
         };

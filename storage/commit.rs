@@ -32,7 +32,7 @@ const ROUND_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// A marked batch is synced within this time, although no caller waits for it: the most that a buffered
 /// bucket loses in a power cut. Twenty syncs a second cost a fast disk nothing, and one whose sync takes
 /// 5 ms a tenth of its time.
-const MARKED_SYNC_WITHIN: Duration = Duration::from_millis(50);
+const SYNC_LATER_WITHIN: Duration = Duration::from_millis(50);
 
 /// A command for the commit thread.
 pub(crate) enum Command {
@@ -77,7 +77,7 @@ pub(crate) struct Committing<J> {
 
 enum Next {
     Round(Vec<Queued>),
-    MarkedAreDue,
+    LateSyncIsDue,
     End,
 }
 
@@ -99,7 +99,7 @@ impl<J: Journal> Committing<J> {
         loop {
             match self.next() {
                 Next::Round(round) => self.commit(round),
-                Next::MarkedAreDue => self.sync(),
+                Next::LateSyncIsDue => self.sync(),
                 Next::End => break,
             }
         }
@@ -113,7 +113,7 @@ impl<J: Journal> Committing<J> {
         }
         match self.wait() {
             Ok(Command::Commit(first)) => Next::Round(self.gather(first)),
-            Err(RecvTimeoutError::Timeout) => Next::MarkedAreDue,
+            Err(RecvTimeoutError::Timeout) => Next::LateSyncIsDue,
             Ok(Command::Close) | Err(RecvTimeoutError::Disconnected) => Next::End,
         }
     }
@@ -160,7 +160,7 @@ impl<J: Journal> Committing<J> {
             Err(error) => self.fail(error),
             Ok(()) => {
                 deliver(self.unfinished.after_write());
-                if needs_sync || self.marked_are_due() {
+                if needs_sync || self.late_sync_is_due() {
                     self.sync();
                 }
             }
@@ -187,8 +187,8 @@ impl<J: Journal> Committing<J> {
                 .add(shard, Arc::clone(sink), ticket, durability);
             match durability {
                 Durability::Buffered => {}
-                Durability::Marked => {
-                    let latest = || Instant::now() + MARKED_SYNC_WITHIN;
+                Durability::SyncLater => {
+                    let latest = || Instant::now() + SYNC_LATER_WITHIN;
                     self.sync_due.get_or_insert_with(latest);
                 }
                 Durability::Synced => needs_sync = true,
@@ -197,7 +197,7 @@ impl<J: Journal> Committing<J> {
         needs_sync
     }
 
-    fn marked_are_due(&self) -> bool {
+    fn late_sync_is_due(&self) -> bool {
         self.sync_due.is_some_and(|due| due <= Instant::now())
     }
 

@@ -10,7 +10,7 @@ use cartwheel::gc::ClockKey;
 use cartwheel::key::PartitionId;
 use cartwheel::merkle::Recount;
 use cartwheel::store::{Family, StoreError};
-use cartwheel::transfer::StoreMark;
+use cartwheel::transfer::StoreState;
 
 use crate::engine::Engine;
 use crate::journal::Journal;
@@ -20,7 +20,7 @@ pub(crate) fn note(engine: &Arc<Engine>, partitions: u32) -> Result<(), StoreErr
     let (from, until) = ClockKey::RANGE;
     let clocks = engine.scan(Family::Meta, from, until, usize::MAX)?;
     let clocks = clocks.into_iter().map(|(key, _)| key);
-    let mark = engine.get(Family::Meta, StoreMark::KEY)?;
+    let mark = engine.get(Family::Meta, StoreState::KEY)?;
     let batch = recounted(engine, partitions)?.after_lost_writes(clocks, mark.as_ref());
     // One write: the synced mark shows the loss only until the next one.
     engine.write([&batch].into_iter())?;

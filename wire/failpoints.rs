@@ -90,7 +90,7 @@ pub enum PlantedBug {
     /// A delete mints no dot, so that its context is that of the read before it.
     MintNoDotForADelete = 39,
     /// A merge forgets the ghosts of both records.
-    ForgetGhostsAtAMerge = 40,
+    ForgetDedupIdsAtAMerge = 40,
     /// A merge keeps one dot of a write that has several, and treats the others as replaced.
     DropAliasesAtAMerge = 41,
     /// A last-writer-wins delete is stamped like a put, whatever its context covers.
@@ -164,7 +164,7 @@ pub enum PlantedBug {
     /// A quorum of each zone is a majority of all owners, wherever they are.
     CountZonesTogether = 76,
     /// A replaced write leaves no ghost, though other attempts of it may exist.
-    DropGhostsAtOnce = 77,
+    DropDedupIdsAtOnce = 77,
     /// A record is taken however long it was in flight, though its origin may be closed by now.
     CloseWithoutTheFence = 78,
     /// A node joins the clock that its peer has at the end of an exchange.
@@ -172,7 +172,7 @@ pub enum PlantedBug {
     /// An exchange keeps a value that the peer has processed and lacks.
     KeepTheCovered = 80,
     /// The scrub removes no ghosts.
-    KeepTheGhosts = 81,
+    KeepTheDedupIds = 81,
     /// A pull names a node of a tree together with its ancestor.
     PullOverlappingNodes = 82,
     /// A pull ends with its first reply, though that names a key to go on from.
@@ -200,7 +200,7 @@ pub enum PlantedBug {
     /// A store that has lost records with its logs keeps the clocks that cover them.
     KeepClocksWithoutLogs = 94,
     /// Later writes evict the id of a retried write like any other.
-    EvictRetriedGhosts = 95,
+    EvictRetriedDedupIds = 95,
     /// The context of a read of a minority lacks the ids of its values.
     NameNoIdAfterAWeakRead = 96,
     /// A change goes on although its new owners were removed before they had copied.
@@ -257,7 +257,7 @@ impl PlantedBug {
         ("begin-with-the-last-key", Self::BeginWithTheLastKey),
         ("answer-a-repeat-at-once", Self::AnswerARepeatAtOnce),
         ("mint-no-dot-for-a-delete", Self::MintNoDotForADelete),
-        ("forget-ghosts-at-a-merge", Self::ForgetGhostsAtAMerge),
+        ("forget-dedup-ids-at-a-merge", Self::ForgetDedupIdsAtAMerge),
         ("drop-aliases-at-a-merge", Self::DropAliasesAtAMerge),
         ("stamp-a-delete-like-a-put", Self::StampADeleteLikeAPut),
         ("put-blind-without-a-read", Self::PutBlindWithoutARead),
@@ -300,11 +300,11 @@ impl PlantedBug {
         ("take-the-held-back-for-gone", Self::TakeTheHeldBackForGone),
         ("admit-the-lost", Self::AdmitTheLost),
         ("count-the-lost", Self::CountTheLost),
-        ("drop-ghosts-at-once", Self::DropGhostsAtOnce),
+        ("drop-dedup-ids-at-once", Self::DropDedupIdsAtOnce),
         ("close-without-the-fence", Self::CloseWithoutTheFence),
         ("join-the-clock-of-the-end", Self::JoinTheClockOfTheEnd),
         ("keep-the-covered", Self::KeepTheCovered),
-        ("keep-the-ghosts", Self::KeepTheGhosts),
+        ("keep-the-dedup-ids", Self::KeepTheDedupIds),
         ("pull-overlapping-nodes", Self::PullOverlappingNodes),
         ("lose-the-cursor", Self::LoseTheCursor),
         ("name-no-unsynced-id", Self::NameNoUnsyncedId),
@@ -318,7 +318,7 @@ impl PlantedBug {
         ("confirm-any-leaf", Self::ConfirmAnyLeaf),
         ("trust-a-closed-origin", Self::TrustAClosedOrigin),
         ("keep-clocks-without-logs", Self::KeepClocksWithoutLogs),
-        ("evict-retried-ghosts", Self::EvictRetriedGhosts),
+        ("evict-retried-dedup-ids", Self::EvictRetriedDedupIds),
         ("name-no-id-after-a-weak-read", Self::NameNoIdAfterAWeakRead),
         ("settle-on-the-lost", Self::SettleOnTheLost),
         ("ignore-a-full-disk", Self::IgnoreAFullDisk),

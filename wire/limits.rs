@@ -171,10 +171,10 @@ pub const BACKGROUND_CREDITS: u32 = 64;
 pub const HANDOFFS_MAX: u16 = 256;
 
 /// The most hints that a node reads at once to count them.
-pub const SURVEY_ENTRIES_MAX: usize = 16 * 1024;
+pub const HINT_SCAN_ENTRIES_MAX: usize = 16 * 1024;
 
 /// Bytes of hints after which such a range ends: listings wait a few milliseconds for the reader.
-pub const SURVEY_BYTES_MAX: usize = 1024 * 1024;
+pub const HINT_SCAN_BYTES_MAX: usize = 1024 * 1024;
 
 /// Calls to extensions in flight from one node to one peer, and from a peer's connection here: a
 /// class of their own, so that a silent extension holds up no agreement.
@@ -184,11 +184,11 @@ pub const EXTENSION_CREDITS: u32 = 64;
 /// replaced or deleted may come back, and nothing is lost. Each costs 8 bytes of every write to its key.
 /// Of 300 000 random schedules with retries, a value came back for good in two with 4 ghosts, and in
 /// none with 8.
-pub const GHOSTS_MAX: usize = 8;
+pub const DEDUP_IDS_MAX: usize = 8;
 
 /// The most ids of retried writes that a record keeps beside its last ghosts, each until tombstone GC has passed its
 /// write. Each costs 24 bytes of every write to its key.
-pub const RETRIED_GHOSTS_MAX: usize = 256;
+pub const RETRIED_DEDUP_IDS_MAX: usize = 256;
 
 /// Finished requests that a shard remembers, so that a retry gets its first reply.
 pub const FINISHED_REQUESTS_MAX: usize = 4096;
@@ -204,7 +204,7 @@ pub const COUNTERS_KEPT_MAX: usize = 16;
 pub const STARTS_KEPT_MAX: usize = 64;
 
 /// Keys of which a shard remembers what their record had seen. Others wait until there is room.
-pub const SETTLING_KEYS_MAX: usize = 1024;
+pub const PRUNING_KEYS_MAX: usize = 1024;
 
 /// Bytes of records that wait for the committer in one shard before more are refused.
 pub const UNWRITTEN_BYTES_MAX: usize = 256 * 1024 * 1024;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cartwheel::layout::Epoch;
-use cartwheel::membership::check_given_up;
+use cartwheel::membership::check_force_removal;
 use cartwheel::message::client::{LayoutCommit, PlannedLayout, RequestError};
 use cartwheel::message::layout::{LayoutPropose, LayoutPull};
 use cartwheel::node::NodeId;
@@ -21,7 +21,7 @@ fn overtaken(epoch: &Epoch, lost: &[NodeId]) -> RequestError {
     let members = epoch.members.iter().map(|member| member.node);
     let lost = members.filter(|node| lost.contains(node));
     let lost: Vec<String> = lost.map(|node| node.to_string()).collect();
-    let give_up = |are: &str, them: &str| {
+    let force_remove = |are: &str, them: &str| {
         let names = lost.join(", ");
         format!(
             "{names} {are} there, so give {them} up with `cluster remove`, and let a new node join first if that is refused; "
@@ -29,8 +29,8 @@ fn overtaken(epoch: &Epoch, lost: &[NodeId]) -> RequestError {
     };
     let advice = match lost.len() {
         0 => String::new(),
-        1 => give_up("is still a member", "it"),
-        _ => give_up("are still members", "them"),
+        1 => force_remove("is still a member", "it"),
+        _ => force_remove("are still members", "them"),
     };
     let number = epoch.number;
     let cause = format!(
@@ -91,7 +91,7 @@ impl LayoutAdmin {
     async fn plan_without(&self, lost: &[NodeId]) -> Result<(Arc<Ring>, Epoch), RequestError> {
         self.exchange_members().await?;
         for node in lost {
-            let checked = check_given_up(*node, self.presence(*node).await);
+            let checked = check_force_removal(*node, self.presence(*node).await);
             checked.map_err(|error| refused(&error))?;
         }
         let (ring, gossip) = (self.ring.current(), self.members.current());

@@ -2,7 +2,7 @@
 
 use std::future::ready;
 
-use cartwheel::config::{Config, Member};
+use cartwheel::config::{Config, FoundingMember};
 use cartwheel::message::client::{Founding, FoundingDescription, MemberDescription};
 
 use crate::bridge::Router;
@@ -19,7 +19,7 @@ pub fn routes(router: &mut Router, config: &Config) {
     router.route(move |_: Founding| ready(Ok(founding.clone())));
 }
 
-fn describe(member: &Member) -> MemberDescription {
+fn describe(member: &FoundingMember) -> MemberDescription {
     MemberDescription {
         node: member.id,
         client: member.client.clone(),

@@ -197,7 +197,10 @@ impl LayoutAdmin {
             view: ring.layout().view(),
             moving: ring.moving(),
             waits_for: ring.awaited(&reports).into_iter().collect(),
-            handing_on: ring.departed(gossip.list()).map(|own| own.node).collect(),
+            draining: ring
+                .decommissioned(gossip.list())
+                .map(|own| own.node)
+                .collect(),
             members: members
                 .map(|member| describe(member, &ring, &gossip, now))
                 .collect(),

@@ -16,7 +16,7 @@ use futures::stream::{FuturesUnordered, StreamExt};
 
 use crate::bridge::{CallError, Peers, Router};
 use crate::cluster::{KnownBuckets, SyncBuckets};
-use crate::runtime::{Board, Clock, Snapshot, StoreReader, StoreRebuild, post_to};
+use crate::runtime::{Clock, SharedStats, Snapshot, StoreReader, StoreRebuild, post_to};
 
 /// Handles lists of keys.
 #[derive(Clone)]
@@ -38,7 +38,7 @@ pub struct ListAdmin {
     /// Fetches buckets that are unknown here.
     pub layout_sync: Recipient<SyncBuckets>,
     /// Lists of clients by outcome.
-    pub outcomes: Arc<Board<OutcomeCounters>>,
+    pub outcomes: Arc<SharedStats<OutcomeCounters>>,
 }
 
 impl ListAdmin {
@@ -76,7 +76,7 @@ impl ListAdmin {
         let slice = SliceId { partition, n };
         let is_owner = ring.placement(slice).owners().contains(&self.node);
         // A new store may not have heard of the layout in which it is an owner.
-        if self.rebuild.lacks(slice) || self.rebuild.is_new() && !is_owner {
+        if self.rebuild.lacks(slice) || self.rebuild.is_rebuilding() && !is_owner {
             let cause = "its store is being rebuilt".to_owned();
             return Err(RequestError::NotServing {
                 node: self.node,

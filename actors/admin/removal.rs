@@ -6,7 +6,7 @@ use cartwheel::cluster::Reports;
 use cartwheel::coordination::check_forwarded_write;
 use cartwheel::membership::MemberState;
 use cartwheel::message::client::{ClusterDescription, MemberChange, RequestError, StagedChange};
-use cartwheel::message::hello::StoreState;
+use cartwheel::message::hello::RebuildState;
 use cartwheel::message::layout::{LayoutRemove, Removal};
 use cartwheel::message::tree::TreeRoots;
 use cartwheel::node::NodeId;
@@ -100,6 +100,6 @@ impl LayoutAdmin {
             complete_as_of: None,
         };
         let read = self.peers.call_within(node, roots, REPLY_TIMEOUT).await;
-        read.is_ok_and(|read| read.state == StoreState::Complete)
+        read.is_ok_and(|read| read.state == RebuildState::Complete)
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use cartwheel::config::{self, Config};
 use cartwheel::key::KeyHash;
-use cartwheel::layout::{Layout, Member};
+use cartwheel::layout::{Layout, LayoutMember};
 use cartwheel::message::client::{
     Locate, Located, MemberDescription, RequestError, Ring as RingRequest, RingDescription,
 };
@@ -16,7 +16,7 @@ use crate::cluster::{KnownBuckets, Members};
 /// The sources of addresses that are newer than those of the last commit.
 struct Addresses {
     members: Members,
-    founding: Vec<config::Member>,
+    founding: Vec<config::FoundingMember>,
 }
 
 /// Adds the handlers of `Ring` and `Locate`.
@@ -56,7 +56,11 @@ fn describe(ring: &Ring, addresses: &Addresses) -> RingDescription {
     }
 }
 
-fn describe_member(layout: &Layout, member: &Member, addresses: &Addresses) -> MemberDescription {
+fn describe_member(
+    layout: &Layout,
+    member: &LayoutMember,
+    addresses: &Addresses,
+) -> MemberDescription {
     let gossip = addresses.members.current();
     let founder = addresses.founding.iter().find(|own| own.id == member.node);
     let (client, bridge) = match (gossip.addressed(member.node), founder) {

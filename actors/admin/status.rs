@@ -4,7 +4,7 @@ use std::future::ready;
 use std::sync::{Arc, Weak};
 
 use cartwheel::counters::{OutcomeCounters, ScrubCounters};
-use cartwheel::hints::HintLedger;
+use cartwheel::hints::HintStats;
 use cartwheel::message::client::{
     ClockStatus, Counters, ExtensionStatus, Hints, HintsDescription, PeerStatus, ShardStatus,
     Status, StatusDescription,
@@ -12,11 +12,11 @@ use cartwheel::message::client::{
 use cartwheel::store::{DiskUsage, ReplicaStore};
 use cartwheel::time::Moment;
 
-use crate::bridge::{Lane, Links, PeerIdentity, Router};
+use crate::bridge::{Links, PeerIdentity, Router, ShardLinks};
 use crate::cluster::{ClusterClock, Members};
 use crate::extension::Inspection;
-use crate::runtime::{Board, Snapshot, StoreRebuild};
-use crate::shard::{PeerStates, ShardDispatcher, ShardFigures};
+use crate::runtime::{SharedStats, Snapshot, StoreRebuild};
+use crate::shard::{PeerStates, ShardDispatcher, ShardStats};
 use crate::supervision::Supervision;
 
 /// Facts of the machine that a node runs on.
@@ -60,9 +60,9 @@ pub struct StatusAdmin {
     /// The members.
     pub members: Members,
     /// The hints for other nodes.
-    pub hints: Snapshot<HintLedger>,
+    pub hints: Snapshot<HintStats>,
     /// Lists of keys by outcome.
-    pub lists: Arc<Board<OutcomeCounters>>,
+    pub lists: Arc<SharedStats<OutcomeCounters>>,
     /// The last complete pass of the scrub.
     pub scrubbed: Snapshot<Option<ScrubCounters>>,
     /// The rebuild of the store.
@@ -87,7 +87,7 @@ impl StatusAdmin {
     async fn status(&self) -> StatusDescription {
         let shards = self.shards();
         let described = (0..).zip(&shards);
-        let described = described.map(|(shard, figures)| self.shard(shard, figures));
+        let described = described.map(|(shard, stats)| self.shard(shard, stats));
         StatusDescription {
             node: self.identity.node,
             store: self.identity.store,
@@ -123,31 +123,31 @@ impl StatusAdmin {
     }
 
     /// What the shards have reported.
-    pub(super) fn shards(&self) -> Vec<ShardFigures> {
-        let figures = self.shards.figures.iter();
-        figures.map(|own| own.lock().clone()).collect()
+    pub(super) fn shards(&self) -> Vec<ShardStats> {
+        let stats = self.shards.stats.iter();
+        stats.map(|own| own.lock().clone()).collect()
     }
 
-    fn shard(&self, shard: u16, figures: &ShardFigures) -> ShardStatus {
-        let requests = figures.coordinator.requests.all();
-        let origin = figures.origin.map(|origin| origin.to_string());
+    fn shard(&self, shard: u16, stats: &ShardStats) -> ShardStatus {
+        let requests = stats.coordinator.requests.all();
+        let origin = stats.origin.map(|origin| origin.to_string());
         ShardStatus {
             shard,
-            reported_ms: self.millis_since(figures.reported),
-            operations: figures.operations as u64,
-            unwritten: figures.unwritten as u64,
+            reported_ms: self.millis_since(stats.reported),
+            operations: stats.operations as u64,
+            unwritten: stats.unwritten as u64,
             origin: origin.unwrap_or_default(),
             answered: requests.answered(),
             overloaded: requests.overloaded,
-            corrupt: figures.replica.corrupt,
-            hinted: figures.replica.hints,
-            handed_off: figures.coordinator.handed_off,
+            corrupt: stats.replica.corrupt,
+            hinted: stats.replica.hints,
+            handed_off: stats.coordinator.handed_off,
         }
     }
 
-    pub(super) fn peers(&self, shards: &[ShardFigures]) -> Vec<PeerStatus> {
+    pub(super) fn peers(&self, shards: &[ShardStats]) -> Vec<PeerStatus> {
         let lanes = self.links.lanes().iter().map(Snapshot::current);
-        let lanes: Vec<Arc<Lane>> = lanes.collect();
+        let lanes: Vec<Arc<ShardLinks>> = lanes.collect();
         let peers = lanes.first().into_iter().flat_map(|lane| lane.iter());
         // A node that has left keeps its links, since it may join again, but nobody misses it.
         let (ring, gossip) = (self.shards.ring.current(), self.members.current());

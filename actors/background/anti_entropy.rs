@@ -12,12 +12,12 @@ use actix::{
 use cartwheel::layout::View;
 use cartwheel::message::client::{JobKind, Repair, RepairDescription, RepairNow, RequestError};
 use cartwheel::node::NodeId;
-use cartwheel::repair::{Compared, Comparisons, Exchanged, Proofs};
+use cartwheel::repair::{ExchangeStats, Exchanged, Proofs, RepairSchedule};
 use cartwheel::time::Moment;
 use cartwheel::transfer::SliceState;
 
 use super::context::NodeContext;
-use super::exchange::ComparisonError;
+use super::exchange::ExchangeError;
 use super::gc::{ExchangeEnded, GcActor};
 use super::scheduler::RESUME_POLL;
 use crate::bridge::Call;
@@ -26,7 +26,7 @@ use crate::runtime::post;
 pub struct AntiEntropyActor {
     node: Arc<NodeContext>,
     gc: Addr<GcActor>,
-    schedule: Comparisons,
+    schedule: RepairSchedule,
     proofs: Proofs,
     /// The view and the peers for which the proofs hold.
     following: Option<(View, Vec<NodeId>)>,
@@ -37,7 +37,7 @@ pub struct AntiEntropyActor {
 impl AntiEntropyActor {
     pub fn new(node: Arc<NodeContext>, gc: Addr<GcActor>) -> Self {
         Self {
-            schedule: Comparisons::new(node.node, node.repair_interval(), []),
+            schedule: RepairSchedule::new(node.node, node.repair_interval(), []),
             proofs: Proofs::default(),
             following: None,
             timer: None,
@@ -69,7 +69,10 @@ impl AntiEntropyActor {
         }
         let (node, began) = (Arc::clone(&self.node), self.node.now());
         let complete_as_of = self.schedule.complete_as_of(peer);
-        let exchange = async move { node.compare(JobKind::Repair, peer, complete_as_of).await };
+        let exchange = async move {
+            node.run_exchange(JobKind::Repair, peer, complete_as_of)
+                .await
+        };
         self.timer = None;
         context.spawn(
             exchange
@@ -85,7 +88,7 @@ impl AntiEntropyActor {
         &mut self,
         peer: NodeId,
         began: Moment,
-        outcome: Result<(Compared, Exchanged), ComparisonError>,
+        outcome: Result<(ExchangeStats, Exchanged), ExchangeError>,
     ) {
         let view = self.follow();
         let outcome = outcome.map(|(found, exchanged)| {
@@ -121,7 +124,7 @@ impl AntiEntropyActor {
         self.follow();
         let (rebuild, now) = (&self.node.rebuild, self.node.now());
         let missing = rebuild
-            .is_new()
+            .is_rebuilding()
             .then(|| rebuild.count(SliceState::Missing) as u64);
         let (ring, node) = (self.node.ring(), self.node.node);
         let proof = |slice| self.proofs.of(slice, &ring.other_owners(slice, node), now);

@@ -154,7 +154,7 @@ impl NodeContext {
             });
             let mut report = self.hand_off_all(hints, known.as_ref(), size).await;
             report.outcome.tried = u32::try_from(entries.len()).unwrap_or(u32::MAX);
-            report.delay_factor = self.config.move_rest_factor;
+            report.delay_factor = self.config.rebalance_delay_factor;
             all += report.outcome;
             permit.finish(report);
         }

@@ -8,17 +8,17 @@ use actix::Addr;
 use cartwheel::config::RepairSection;
 use cartwheel::counters::ScrubCounters;
 use cartwheel::gc::SliceClocks;
-use cartwheel::hints::{HintLedger, HintRoom};
+use cartwheel::hints::{HintQuota, HintStats};
 use cartwheel::message::client::{JobKind, RequestError};
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
 use cartwheel::store::ReplicaStore;
 use cartwheel::time::Moment;
-use cartwheel::transfer::Takeover;
+use cartwheel::transfer::Rebalance;
 
 use super::scheduler::SchedulerHandle;
 use crate::bridge::Peers;
-use crate::cluster::{Members, RingActor, SaveMark};
+use crate::cluster::{Members, RingActor, SaveStoreState};
 use crate::runtime::{EntropySource, Snapshot, StoreReader, StoreRebuild};
 use crate::shard::ShardDispatcher;
 
@@ -44,13 +44,13 @@ pub struct Published {
     /// Of `GcActor`: tombstones at or below it can be purged.
     pub gc_watermark: Snapshot<SliceClocks>,
     /// Of `TransferActor`: the old owners that this node has copied from.
-    pub rebalance: Snapshot<Takeover>,
+    pub rebalance: Snapshot<Rebalance>,
     /// Of the cleanup: the newest stable epoch in which this node had no foreign records; 0 while it has some.
     pub drained_epoch: Snapshot<u64>,
     /// Of `HintStoreActor`.
-    pub hint_stats: Snapshot<HintLedger>,
+    pub hint_stats: Snapshot<HintStats>,
     /// Of `HintStoreActor`: the bytes of hints that each shard may still write.
-    pub hint_quota: Snapshot<HintRoom>,
+    pub hint_quota: Snapshot<HintQuota>,
     /// Of `HintStoreActor`: the peers that deliver hints to this node now.
     pub delivering: Snapshot<BTreeSet<NodeId>>,
     /// Of the scrub: its last complete pass.
@@ -69,7 +69,7 @@ impl NodeContext {
     }
 
     pub(super) fn repair_interval(&self) -> Duration {
-        Duration::from_millis(self.config.compare_round_ms.into())
+        Duration::from_millis(self.config.interval_ms.into())
     }
 
     pub(super) fn is_paused(&self, kind: JobKind) -> bool {
@@ -81,8 +81,8 @@ impl NodeContext {
     }
 
     /// Saves the state of the store durably.
-    pub(super) async fn save_mark(&self) -> Result<(), RequestError> {
-        let saved = self.ring_actor.send(SaveMark).await;
+    pub(super) async fn save_store_state(&self) -> Result<(), RequestError> {
+        let saved = self.ring_actor.send(SaveStoreState).await;
         saved.unwrap_or(Err(RequestError::Restarted { node: self.node }))
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel::background::{Foreground, StepReport};
+use cartwheel::background::{ClientLoad, StepReport};
 use cartwheel::coordination::{Known, Missed};
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::limits::RANGE_BYTES_MAX;
@@ -35,7 +35,7 @@ impl NodeContext {
         &self,
         owner: NodeId,
         after: Bytes,
-        remote: Foreground,
+        remote: ClientLoad,
     ) -> Result<HintsPulled, RequestError> {
         let nothing = |through| HintsPulled {
             tried: 0,

@@ -9,10 +9,10 @@ use cartwheel::node::NodeId;
 use cartwheel::store::{DirtySlice, Family, Range};
 
 use crate::runtime::post;
-use crate::shard::{RemoveMarks, ShardDispatcher};
+use crate::shard::{RemoveDirtySlices, ShardDispatcher};
 
 /// The range of all marks for an owner.
-pub(super) fn marks_for(owner: NodeId) -> Range {
+pub(super) fn dirty_slices_of(owner: NodeId) -> Range {
     let (from, until) = DirtySlice::range_of(owner);
     Range {
         family: Family::Hints,
@@ -31,6 +31,6 @@ pub(super) fn post_removals(shards: &ShardDispatcher, keys: impl Iterator<Item =
         by_shard.entry(shard).or_default().push(mark);
     }
     for (shard, marks) in by_shard {
-        post(&shards.replicas[shard.index()], RemoveMarks(marks));
+        post(&shards.replicas[shard.index()], RemoveDirtySlices(marks));
     }
 }

@@ -18,10 +18,10 @@ use cartwheel::merkle::TreeNode;
 use cartwheel::message::client::{JobKind, RequestError};
 use cartwheel::message::tree::{TreeChildren, TreeRoots, TreeRootsRead};
 use cartwheel::node::{NodeId, ShardId};
-use cartwheel::repair::{Compared, Ended, Exchange, Exchanged, Found, PullError};
+use cartwheel::repair::{Ended, Exchange, ExchangeStats, Exchanged, Found, PullError};
 use cartwheel::store::{DiskPressure, DiskUsage, SliceId};
 use cartwheel::time::WallTime;
-use cartwheel::transfer::Takeover;
+use cartwheel::transfer::Rebalance;
 use cartwheel::version::Origin;
 
 use super::NodeContext;
@@ -36,7 +36,7 @@ pub(super) const REPLY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Why a comparison has ended early.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum ComparisonError {
+pub(super) enum ExchangeError {
     /// The peer did not reply.
     #[error(transparent)]
     Peer(#[from] CallError),
@@ -56,7 +56,7 @@ pub(super) enum ComparisonError {
     Pull(#[from] PullError),
 }
 
-impl ComparisonError {
+impl ExchangeError {
     /// Whether the peer is down, the disk is low or the job is paused, which others report.
     pub(super) fn is_outage(&self) -> bool {
         matches!(
@@ -84,18 +84,18 @@ impl ComparisonError {
 impl NodeContext {
     /// Pulls every record that a peer has and this node lacks, and then joins the clocks that the peer had. A node without
     /// peers names itself.
-    pub(super) async fn compare(
+    pub(super) async fn run_exchange(
         &self,
         kind: JobKind,
         peer: NodeId,
         complete_as_of: Option<WallTime>,
-    ) -> Result<(Compared, Exchanged), ComparisonError> {
+    ) -> Result<(ExchangeStats, Exchanged), ExchangeError> {
         if peer == self.node {
-            return Ok((Compared::default(), self.alone().await?));
+            return Ok((ExchangeStats::default(), self.alone().await?));
         }
         let outcome = self.exchange(kind, peer, complete_as_of).await;
         match &outcome {
-            Ok((Compared { nodes: 0, .. }, _)) => {}
+            Ok((ExchangeStats { nodes: 0, .. }, _)) => {}
             Ok((found, _)) => tracing::debug!(%peer, %kind, ?found, "an exchange has ended"),
             Err(error) if error.is_outage() => {}
             Err(error) => tracing::warn!(%peer, %kind, %error, "an exchange has failed"),
@@ -108,15 +108,15 @@ impl NodeContext {
         kind: JobKind,
         peer: NodeId,
         complete_as_of: Option<WallTime>,
-    ) -> Result<(Compared, Exchanged), ComparisonError> {
+    ) -> Result<(ExchangeStats, Exchanged), ExchangeError> {
         let mut exchange = self.begin(peer, complete_as_of).await?;
         if failpoints::is_planted(PlantedBug::JoinTheClockFirst) {
             self.join_clocks(&exchange.clone().finish().complete, &exchange.own_origins);
         }
-        let mut found = Compared {
+        let mut found = ExchangeStats {
             as_of: exchange.as_of,
             deferred: self.choose_slices(kind, peer, &mut exchange),
-            ..Compared::default()
+            ..ExchangeStats::default()
         };
         let mut load = RemoteLoad::default();
         while !exchange.descent.is_done() {
@@ -156,10 +156,10 @@ impl NodeContext {
         let (ring, node) = (self.ring(), self.node);
         let slices = match kind {
             JobKind::Rebuild => ring.slices_of(node, node).into_iter().collect(),
-            JobKind::Rebalance => Takeover::slices(&ring, node),
+            JobKind::Rebalance => Rebalance::slices(&ring, node),
             _ => {
-                let here = |slice| ring.takes_over(slice, node);
-                return exchange.defer_transfers(here, |slice| ring.takes_over(slice, peer));
+                let here = |slice| ring.gains(slice, node);
+                return exchange.defer_transfers(here, |slice| ring.gains(slice, peer));
             }
         };
         exchange.restrict_to(&slices);
@@ -173,23 +173,19 @@ impl NodeContext {
     fn delay_factor(&self, kind: JobKind) -> u32 {
         let is_planned = kind != JobKind::Rebuild && self.shards.ring.read().only_moves();
         if is_planned {
-            self.config.move_rest_factor
+            self.config.rebalance_delay_factor
         } else {
             1
         }
     }
 
     /// Stops a transfer to this node at the low watermark.
-    fn check_disk(&self, nodes: &[TreeNode]) -> Result<(), ComparisonError> {
+    fn check_disk(&self, nodes: &[TreeNode]) -> Result<(), ExchangeError> {
         let disk = self.store.upgrade().and_then(|store| store.disk_usage());
         let ring = self.shards.ring.read();
-        let is_transfer = || {
-            nodes
-                .iter()
-                .any(|node| ring.takes_over(node.slice, self.node))
-        };
+        let is_transfer = || nodes.iter().any(|node| ring.gains(node.slice, self.node));
         let low = DiskUsage::reaches(disk, DiskPressure::Low).filter(|_| is_transfer());
-        low.map_or(Ok(()), |disk| Err(ComparisonError::DiskLow(disk)))
+        low.map_or(Ok(()), |disk| Err(ExchangeError::DiskLow(disk)))
     }
 
     /// Reads the slices that both own, first those of the peer.
@@ -197,12 +193,11 @@ impl NodeContext {
         &self,
         peer: NodeId,
         complete_as_of: Option<WallTime>,
-    ) -> Result<Exchange, ComparisonError> {
+    ) -> Result<Exchange, ExchangeError> {
         let age = self.rebuild.next_age();
         // After a restart the peer that knows of a loss may be down.
-        let has_lost = self.rebuild.completeness().lock().mark.has_lost;
-        if age.is_some() || has_lost {
-            self.save_mark().await?;
+        if age.is_some() || self.rebuild.has_lost() {
+            self.save_store_state().await?;
         }
         let roots = TreeRoots {
             owner: self.node,
@@ -263,7 +258,7 @@ impl NodeContext {
         peer: NodeId,
         nodes: Vec<TreeNode>,
         exchange: &mut Exchange,
-    ) -> Result<(), ComparisonError> {
+    ) -> Result<(), ExchangeError> {
         let children = nodes.iter().copied().flat_map(TreeNode::children);
         let here = sums(&self.shards, &children.collect::<Vec<_>>()).await?;
         let request = TreeChildren {
@@ -272,12 +267,12 @@ impl NodeContext {
         let call = self.peers.call_within(peer, request, REPLY_TIMEOUT);
         match exchange.compare(&nodes, &here, &call.await?)? {
             true => Ok(()),
-            false => Err(ComparisonError::OtherSums),
+            false => Err(ExchangeError::OtherSums),
         }
     }
 }
 
-fn end_of(outcome: &Result<Pulled, ComparisonError>) -> Ended {
+fn end_of(outcome: &Result<Pulled, ExchangeError>) -> Ended {
     match outcome {
         Ok(pulled) if pulled.is_complete() => Ended::Complete,
         Ok(pulled) if pulled.has_stored_all() => Ended::Readable,

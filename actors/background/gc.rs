@@ -52,7 +52,7 @@ pub(super) struct Collect {
 
 impl GcActor {
     pub fn new(node: Arc<NodeContext>) -> Self {
-        let grace = Duration::from_millis(node.config.write_life_ms.into());
+        let grace = Duration::from_millis(node.config.max_write_age_ms.into());
         let collector = Collector::new(node.node, grace);
         Self { node, collector }
     }
@@ -69,9 +69,9 @@ impl GcActor {
     }
 
     fn report_wait(&self) {
-        let waits = self.collector.rounds.step_waits(self.node.now());
+        let waits = self.collector.rounds.stage_waits(self.node.now());
         let waits_for = waits.first().map(|wait| match wait {
-            TombstoneWait::Comparison { peer } => format!("a repair exchange with {peer}"),
+            TombstoneWait::Exchange { peer } => format!("a repair exchange with {peer}"),
             _ => "the GC grace period".to_owned(),
         });
         self.node.scheduler.set_wait(JobKind::Gc, waits_for);
@@ -155,7 +155,7 @@ impl NodeContext {
         let watermark = self.published.gc_watermark.current();
         let actions = keys.iter().filter_map(|key| {
             let clock = Arc::clone(watermark.get(&key.slice())?);
-            Some((self.target(key.as_bytes().clone())?, Action::Forget(clock)))
+            Some((self.target(key.as_bytes().clone())?, Action::Purge(clock)))
         });
         let delivered = self.execute(actions.collect()).await;
         permit.finish(StepReport {

@@ -18,14 +18,14 @@ use actix::{
     WrapFuture,
 };
 use bytes::Bytes;
-use cartwheel::background::{Foreground, JobProgress, RemoteLoad};
-use cartwheel::hints::{HintCounts, HintLedger, HintRoom, HintSurvey};
+use cartwheel::background::{ClientLoad, JobProgress, RemoteLoad};
+use cartwheel::hints::{HintCounts, HintQuota, HintScan, HintStats};
 use cartwheel::message::client::{JobKind, RequestError};
 use cartwheel::message::replica::{HintPull, HintsPulled};
 use cartwheel::node::NodeId;
 
 use super::context::NodeContext;
-use super::dirty_slices::{marks_for, post_removals};
+use super::dirty_slices::{dirty_slices_of, post_removals};
 use crate::bridge::{Call, CallError};
 use crate::runtime::StoreReader;
 
@@ -43,7 +43,7 @@ const REPLAY_INTERVAL: Duration = Duration::from_secs(5);
 
 pub struct HintStoreActor {
     node: Arc<NodeContext>,
-    stats: HintLedger,
+    stats: HintStats,
     /// The most hints since there were none.
     backlog_max: u64,
     /// The client load of the owners that pull from this node.
@@ -57,7 +57,7 @@ impl HintStoreActor {
     pub fn new(node: Arc<NodeContext>) -> Self {
         node.published.delivering.replace(BTreeSet::new());
         Self {
-            stats: HintLedger::clone(&node.published.hint_stats.read()),
+            stats: HintStats::clone(&node.published.hint_stats.read()),
             backlog_max: 0,
             loads: BTreeMap::new(),
             cursors: BTreeMap::new(),
@@ -80,7 +80,7 @@ impl HintStoreActor {
 
     /// Pulls until a peer has no more hints for this node, or could deliver none.
     fn pull(&mut self, peer: NodeId, context: &mut Context<Self>) {
-        let Foreground { answered, slow } = self.node.shards.foreground();
+        let ClientLoad { answered, slow } = self.node.shards.client_load();
         let pull = HintPull {
             owner: self.node.node,
             after: self.cursors.get(&peer).cloned().unwrap_or_default(),
@@ -140,7 +140,7 @@ impl HintStoreActor {
 
     fn counted(&mut self, counts: HintCounts) {
         let node = &self.node;
-        let quota = HintRoom::new(node.config.hint_bounds(), &counts, node.shards.shards());
+        let quota = HintQuota::new(node.config.hint_bounds(), &counts, node.shards.shards());
         node.published.hint_quota.replace(quota);
         self.stats.counted(counts, node.now());
         node.published.hint_stats.replace(self.stats.clone());
@@ -170,7 +170,7 @@ impl HintStoreActor {
 }
 
 async fn count(reader: StoreReader) -> Result<HintCounts, RequestError> {
-    let mut scan = HintSurvey::default();
+    let mut scan = HintScan::default();
     loop {
         if let Some(counts) = scan.count(&reader.read(scan.range()).await?) {
             return Ok(counts);
@@ -187,7 +187,7 @@ impl NodeContext {
         for owner in stats.owners().into_iter().filter(is_former) {
             let (mut after, mut delivered) = (Bytes::new(), 0);
             while !self.is_paused(JobKind::Hints) {
-                let page = self.deliver(owner, after, Foreground::default()).await?;
+                let page = self.deliver(owner, after, ClientLoad::default()).await?;
                 (after, delivered) = (page.through, delivered + page.delivered);
                 if after.is_empty() {
                     tracing::info!(%owner, delivered, "replayed the hints of a former member to the current owners");
@@ -197,7 +197,7 @@ impl NodeContext {
         }
         // Otherwise only an exchange with its owner removes a dirty slice.
         for owner in stats.dirty_owners().into_iter().filter(is_former) {
-            let dirty = self.reader.read(marks_for(owner)).await?.entries;
+            let dirty = self.reader.read(dirty_slices_of(owner)).await?.entries;
             post_removals(&self.shards, dirty.into_iter().map(|(key, _)| key));
         }
         Ok(())

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cartwheel::background::{Delivered, Foreground, RemoteLoad, StepReport};
+use cartwheel::background::{ClientLoad, Delivered, RemoteLoad, StepReport};
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::merkle::TreeNode;
 use cartwheel::message::client::RequestError;
@@ -12,14 +12,14 @@ use cartwheel::node::{NodeId, OperationId};
 use cartwheel::repair::{
     Contents, ContentsRead, Detail, Doubtful, Exchange, PullRounds, Pulling, RecordsReply,
 };
-use cartwheel::replica::{Action, Command, Exchanged, ReplicaError};
+use cartwheel::replica::{Action, Command, PulledRecord, ReplicaError};
 use cartwheel::ring::Target;
 use cartwheel::store::{Durability, StoredKey};
 use cartwheel::version::Record;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use super::NodeContext;
-use super::exchange::{ComparisonError, REPLY_TIMEOUT};
+use super::exchange::{ExchangeError, REPLY_TIMEOUT};
 use crate::shard::Requester;
 use crate::wire::ReplyTo;
 
@@ -81,10 +81,10 @@ impl NodeContext {
         while let Some(range) = reply.range() {
             reply.read(self.reader.read(range).await?);
         }
-        let Foreground { answered, slow } = self.shards.foreground();
+        let ClientLoad { answered, slow } = self.shards.client_load();
         Ok(RecordsPulled {
             requests: (answered, slow),
-            ..reply.finish(self.opening())
+            ..reply.finish(self.origins_digest())
         })
     }
 
@@ -94,7 +94,7 @@ impl NodeContext {
         peer: NodeId,
         nodes: &[TreeNode],
         exchange: &Exchange,
-    ) -> Result<Pulled, ComparisonError> {
+    ) -> Result<Pulled, ExchangeError> {
         let mut pulled = Pulled {
             merged: Delivered::default(),
             compared: 0,
@@ -118,13 +118,13 @@ impl NodeContext {
         detail: Detail,
         exchange: &Exchange,
         pulled: &mut Pulled,
-    ) -> Result<Doubtful, ComparisonError> {
+    ) -> Result<Doubtful, ExchangeError> {
         let mut doubtful = Doubtful::default();
-        let mut pulling = Pulling::new(exchange.opening);
+        let mut pulling = Pulling::new(exchange.origins_digest);
         for node in nodes {
             pulling.add(self.contents(node, exchange, detail, pulled).await?);
             if pulling.is_full() {
-                let full = std::mem::replace(&mut pulling, Pulling::new(exchange.opening));
+                let full = std::mem::replace(&mut pulling, Pulling::new(exchange.origins_digest));
                 doubtful.add(self.pull(peer, full, exchange, pulled).await?);
             }
         }
@@ -138,7 +138,7 @@ impl NodeContext {
         mut pulling: Pulling,
         exchange: &Exchange,
         pulled: &mut Pulled,
-    ) -> Result<Doubtful, ComparisonError> {
+    ) -> Result<Doubtful, ExchangeError> {
         while let Some(pull) = pulling.next() {
             let call = self.peers.call_within(peer, pull, REPLY_TIMEOUT);
             let reply: RecordsPulled = call.await?;
@@ -183,7 +183,7 @@ impl NodeContext {
         let actions = records.into_iter().filter_map(|(key, record)| {
             let target = self.target(key)?;
             let clock = exchange.clock(target.stored.slice());
-            let exchanged = Box::new(Exchanged { record, clock });
+            let exchanged = Box::new(PulledRecord { record, clock });
             Some((target, Action::Exchange(exchanged)))
         });
         let delivered = self.execute(actions.collect()).await;
@@ -261,7 +261,7 @@ fn command(requester: Requester, target: &Target, action: Action) -> Command<Req
         rule: target.bucket.conflict,
         durability: match target.bucket.durability.is_synced() {
             true => Durability::Synced,
-            false => Durability::Marked,
+            false => Durability::SyncLater,
         },
         stands_in_for: None,
         action,

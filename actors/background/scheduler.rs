@@ -140,7 +140,7 @@ impl Handler<Input> for SchedulerActor {
         match input {
             Input::Request(kind, waiter) => self.scheduler.request(kind, waiter),
             Input::Finish(step, report) => {
-                let (local, now) = (self.shards.foreground(), self.shards.clock.now());
+                let (local, now) = (self.shards.client_load(), self.shards.clock.now());
                 self.scheduler.finish(step, report, local, now);
             }
             Input::Progress(kind, progress) => return self.scheduler.set_progress(kind, progress),

@@ -47,7 +47,7 @@ async fn pass(node: &NodeContext, gc: &Addr<GcActor>, scrub: &mut Scrub) -> Scru
         };
         counted += scrubbed.counters;
         rewrite(node, &scrubbed.corrupt).await;
-        let (keys, awaited) = (scrubbed.forgettable, scrubbed.awaited);
+        let (keys, awaited) = (scrubbed.purgeable, scrubbed.awaited);
         if !keys.is_empty() || !awaited.is_empty() {
             // What a restart of the actor loses, the next pass finds again.
             let _ = gc.send(Collect { keys, awaited }).await;

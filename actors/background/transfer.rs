@@ -11,10 +11,10 @@ use cartwheel::layout::Phase;
 use cartwheel::message::client::JobKind;
 use cartwheel::node::NodeId;
 use cartwheel::repair::Exchanged;
-use cartwheel::transfer::Takeover;
+use cartwheel::transfer::Rebalance;
 
 use super::context::NodeContext;
-use super::exchange::ComparisonError;
+use super::exchange::ExchangeError;
 
 /// The longest time until the actor notices that it has something to copy.
 const IDLE_POLL: Duration = Duration::from_secs(1);
@@ -24,7 +24,7 @@ const REBALANCE_INTERVAL: Duration = Duration::from_millis(100);
 
 pub struct TransferActor {
     node: Arc<NodeContext>,
-    rebalance: Takeover,
+    rebalance: Rebalance,
     /// The kind and the source of the last exchange.
     last: Option<(JobKind, NodeId)>,
 }
@@ -38,7 +38,7 @@ struct Task {
 
 impl TransferActor {
     pub fn new(node: Arc<NodeContext>) -> Self {
-        let (rebalance, last) = (Takeover::default(), None);
+        let (rebalance, last) = (Rebalance::default(), None);
         Self {
             node,
             rebalance,
@@ -61,7 +61,7 @@ impl TransferActor {
         let is_due = ring.layout().view().phase >= Phase::Copying;
         (is_due && self.rebalance.missing(&ring, list, node) > 0).then(|| Task {
             kind: JobKind::Rebalance,
-            sources: Takeover::sources(&ring, list, node),
+            sources: Rebalance::sources(&ring, list, node),
             interval: REBALANCE_INTERVAL,
         })
     }
@@ -87,7 +87,7 @@ impl TransferActor {
         let source = source.copied().unwrap_or(self.node.node);
         self.last = Some((kind, source));
         let node = Arc::clone(&self.node);
-        let exchange = async move { node.compare(kind, source, None).await };
+        let exchange = async move { node.run_exchange(kind, source, None).await };
         context.spawn(
             exchange
                 .into_actor(self)
@@ -116,9 +116,9 @@ impl TransferActor {
         }
     }
 
-    fn failed(&mut self, kind: JobKind, source: NodeId, error: &ComparisonError) {
+    fn failed(&mut self, kind: JobKind, source: NodeId, error: &ExchangeError) {
         // A source that was not asked may have the only copy of a write with a low w.
-        if !matches!(error, ComparisonError::Paused(_)) {
+        if !matches!(error, ExchangeError::Paused(_)) {
             self.rebalance
                 .failed(source, self.node.ring().layout().view());
             self.node
@@ -133,7 +133,7 @@ async fn end_rebuild(node: Arc<NodeContext>) {
     if !node.rebuild.complete() {
         return;
     }
-    match node.save_mark().await {
+    match node.save_store_state().await {
         Ok(()) => {
             tracing::info!("the store has the data of the other owners");
             node.rebuild.end();

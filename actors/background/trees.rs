@@ -16,9 +16,9 @@ use cartwheel::store::{Family, Range, SliceId, StoredKey, hint_recorded};
 use cartwheel::time::WallTime;
 
 use super::NodeContext;
-use super::dirty_slices::{marks_for, post_removals};
+use super::dirty_slices::{dirty_slices_of, post_removals};
 use crate::bridge::Router;
-use crate::cluster::SaveMark;
+use crate::cluster::SaveStoreState;
 use crate::runtime::post;
 use crate::shard::{ReadSums, ShardDispatcher};
 
@@ -41,16 +41,16 @@ impl NodeContext {
             .age
             .is_some_and(|age| self.rebuild.hear_age(owner, age))
         {
-            post(&self.ring_actor, SaveMark);
+            post(&self.ring_actor, SaveStoreState);
         }
         if let Some(complete) = request.complete_as_of {
-            self.remove_marks(owner, complete).await?;
+            self.remove_dirty_slices(owner, complete).await?;
         }
         if request.age.is_none() && !failpoints::is_planted(PlantedBug::RebuildWithoutTheQueued) {
             self.write_queued().await?;
         }
-        let (opening, ring) = (self.opening(), self.ring());
-        let was_new = self.rebuild.is_new();
+        let (origins_digest, ring) = (self.origins_digest(), self.ring());
+        let was_rebuilding = self.rebuild.is_rebuilding();
         let shared = ring.slices_of(self.node, owner);
         let read = self
             .shards
@@ -74,10 +74,10 @@ impl NodeContext {
         Ok(TreeRootsRead::new(
             (
                 as_of,
-                self.rebuild.state().since(was_new),
+                self.rebuild.state().since(was_rebuilding),
                 ring.layout().view(),
             ),
-            opening,
+            origins_digest,
             origins,
             slices,
             stands_in,
@@ -93,7 +93,7 @@ impl NodeContext {
             .iter()
             .any(|state| state.has_unwritten())
         {
-            self.save_mark().await?;
+            self.save_store_state().await?;
         }
         Ok(())
     }
@@ -122,7 +122,7 @@ impl NodeContext {
     }
 
     /// Changes when a shard draws a new origin, so whenever this node may have lost a record.
-    pub(super) fn opening(&self) -> u64 {
+    pub(super) fn origins_digest(&self) -> u64 {
         let origins = self
             .shards
             .replica_states
@@ -133,10 +133,14 @@ impl NodeContext {
 
     /// Removes the marks for an owner from before a time. One that is written again at the same moment may go
     /// with them: marks are for people, and the next comparison finds everything anyway.
-    async fn remove_marks(&self, owner: NodeId, before: WallTime) -> Result<(), RequestError> {
+    async fn remove_dirty_slices(
+        &self,
+        owner: NodeId,
+        before: WallTime,
+    ) -> Result<(), RequestError> {
         let marks = self
             .reader
-            .read(marks_for(owner))
+            .read(dirty_slices_of(owner))
             .await?
             .entries
             .into_iter();
@@ -153,8 +157,11 @@ impl NodeContext {
         let nodes = nodes.filter(|node| node.is_valid());
         let children: Vec<_> = nodes.flat_map(TreeNode::children).collect();
         let sums = sums(&self.shards, &children).await?;
-        let opening = self.opening();
-        Ok(TreeChildrenRead { sums, opening })
+        let origins_digest = self.origins_digest();
+        Ok(TreeChildrenRead {
+            sums,
+            origins_digest,
+        })
     }
 }
 

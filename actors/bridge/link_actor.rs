@@ -11,7 +11,7 @@ use cartwheel::failure::{Look, Silence};
 use cartwheel::limits::CHUNK_LEN;
 use cartwheel::message::client::RequestError;
 use cartwheel::message::frame::{Flags, Frame, HEADER_LEN};
-use cartwheel::message::hello::{Hello, PROTOCOL_VERSIONS, Speaker, Welcome};
+use cartwheel::message::hello::{Hello, PROTOCOL_VERSIONS, PeerKind, Welcome};
 use cartwheel::message::replica::{Forward, ReplicaGet, ReplicaPut};
 use cartwheel::message::{DecodeError, Kind, Message, decode, encode_as};
 use cartwheel::node::NodeId;
@@ -30,7 +30,7 @@ use crate::wire::{FrameReader, Outbox, ReadError, request_frame};
 pub(super) const LINK_FRAME_LEN_MAX: u32 = (2 * CHUNK_LEN + HEADER_LEN) as u32;
 
 /// Takes the refusal of a peer that has gone on without this node.
-pub type OnDeclaredLost = Arc<dyn Fn(NodeId, &RequestError) + Send + Sync>;
+pub type OnForceRemoved = Arc<dyn Fn(NodeId, &RequestError) + Send + Sync>;
 
 /// The dependencies of a link actor.
 #[derive(Clone)]
@@ -46,7 +46,7 @@ pub struct LinkParts {
     /// The connections of peers to this node.
     pub peer_connections: Arc<PeerConnections>,
     /// Called when a peer has gone on without this node.
-    pub declared_lost: OnDeclaredLost,
+    pub force_removed: OnForceRemoved,
     /// Called when another live process has the id of this node.
     pub fatal: Arc<dyn Fn(&str) + Send + Sync>,
 }
@@ -137,8 +137,8 @@ impl LinkTask {
                 LinkError::Refused(error @ RequestError::DuplicateNode { .. }) => {
                     (self.parts.fatal)(&error.to_string());
                 }
-                LinkError::Refused(error @ RequestError::DeclaredLost { .. }) => {
-                    (self.parts.declared_lost)(self.link.peer, error);
+                LinkError::Refused(error @ RequestError::ForceRemoved { .. }) => {
+                    (self.parts.force_removed)(self.link.peer, error);
                 }
                 _ => {}
             }
@@ -176,7 +176,7 @@ impl LinkTask {
         let hello = Hello {
             versions: PROTOCOL_VERSIONS,
             cluster: Some(own.cluster.0.to_be_bytes().to_vec()),
-            speaker: Speaker::Node {
+            peer_kind: PeerKind::Node {
                 node: own.node,
                 store: own.store,
                 incarnation: own.incarnation,

@@ -14,7 +14,7 @@ use cartwheel::node::{NodeId, ShardId};
 use cartwheel::ring::Ring;
 
 use super::link::{Link, LinkOptions, PeerIdentity};
-use super::links::{Lane, Links};
+use super::links::{Links, ShardLinks};
 use crate::runtime::Snapshot;
 
 /// Opens and ends the links of a node.
@@ -55,7 +55,12 @@ impl LinkKeeper {
         }
     }
 
-    fn follow_in(&self, number: u16, lane: &Snapshot<Lane>, peers: &BTreeMap<NodeId, Vec<&str>>) {
+    fn follow_in(
+        &self,
+        number: u16,
+        lane: &Snapshot<ShardLinks>,
+        peers: &BTreeMap<NodeId, Vec<&str>>,
+    ) {
         let present = lane.current();
         for (peer, link) in &*present {
             match peers.get(peer) {
@@ -73,7 +78,7 @@ impl LinkKeeper {
                 known.unwrap_or_else(|| self.link(*peer, addresses, number)),
             )
         };
-        let links: Lane = peers.iter().map(link).collect();
+        let links: ShardLinks = peers.iter().map(link).collect();
         let new = links.iter().filter(|(peer, _)| !present.contains_key(peer));
         let new: Vec<_> = new.map(|(_, link)| Arc::clone(link)).collect();
         // Before they connect: a coordinator looks here for a link as soon as it hears that it is up.

@@ -22,9 +22,9 @@ mod seed;
 
 pub use call_error::CallError;
 pub use link::{Link, LinkOptions, PeerIdentity};
-pub use link_actor::{LinkActor, LinkParts, OnDeclaredLost};
+pub use link_actor::{LinkActor, LinkParts, OnForceRemoved};
 pub use link_keeper::LinkKeeper;
-pub use links::{Lane, Links};
+pub use links::{Links, ShardLinks};
 pub use peer_connections::PeerConnections;
 pub use peer_event::{PeerEvent, PeerUp};
 pub use peers::Peers;

@@ -9,7 +9,7 @@ use cartwheel::node::NodeId;
 
 use super::call_error::CallError;
 use super::link::Link;
-use super::links::Lane;
+use super::links::ShardLinks;
 use super::router::Router;
 use crate::runtime::Snapshot;
 
@@ -20,7 +20,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Clone)]
 pub struct Peers {
     node: NodeId,
-    links: Snapshot<Lane>,
+    links: Snapshot<ShardLinks>,
     /// Set once, by the node: the handlers call nodes themselves.
     router: Arc<OnceLock<Arc<Router>>>,
     callers: Callers,
@@ -35,7 +35,7 @@ enum Callers {
 
 impl Peers {
     /// The peers behind these links.
-    pub fn new(node: NodeId, links: Snapshot<Lane>) -> Self {
+    pub fn new(node: NodeId, links: Snapshot<ShardLinks>) -> Self {
         Self {
             node,
             links,
@@ -123,7 +123,7 @@ mod tests {
         let mut router = Router::default();
         router.route(|_: ClockQuery| pending());
         let own = NodeId(1);
-        let peers = Peers::new(own, Snapshot::new(Lane::new()));
+        let peers = Peers::new(own, Snapshot::new(ShardLinks::new()));
         peers.handle_locally(router);
         let asked = tokio::time::timeout(2 * CALL_TIMEOUT, peers.call(own, ClockQuery)).await;
         let (peer, wait) = (own, CALL_TIMEOUT);
@@ -136,7 +136,7 @@ mod tests {
         let mut router = Router::default();
         router.route(|_: ClockQuery| async { Ok(ClockReading { wall_ms: 7 }) });
         let own = NodeId(1);
-        let peers = Peers::new(own, Snapshot::new(Lane::new()));
+        let peers = Peers::new(own, Snapshot::new(ShardLinks::new()));
         peers.handle_locally(router);
         let reading = peers.call(own, ClockQuery).await.unwrap();
         assert_eq!(reading.wall_ms, 7);

@@ -18,7 +18,7 @@ type Reply<T> = LocalBoxFuture<'static, Result<T, RequestError>>;
 
 /// Metadata of a request.
 #[derive(Clone, Copy, Debug)]
-struct Delivery {
+struct Envelope {
     /// Its encoded length, if it came encoded.
     len: Option<usize>,
     /// The time that the sender waits for the reply.
@@ -69,7 +69,7 @@ impl Router {
         M::Reply: 'static,
         F: Future<Output = Result<M::Reply, RequestError>> + 'static,
     {
-        self.insert(move |message, delivery| Box::pin(handler(message, delivery.wait)));
+        self.insert(move |message, envelope| Box::pin(handler(message, envelope.wait)));
     }
 
     /// The same for a handler that gets the encoded length of the message.
@@ -79,13 +79,13 @@ impl Router {
         M::Reply: 'static,
         F: Future<Output = Result<M::Reply, RequestError>> + 'static,
     {
-        self.insert(move |message, delivery| {
-            let len = delivery.len.unwrap_or_else(|| encode(&message).len());
+        self.insert(move |message, envelope| {
+            let len = envelope.len.unwrap_or_else(|| encode(&message).len());
             Box::pin(handler(message, len))
         });
     }
 
-    fn insert<M>(&mut self, handle: impl Fn(M, Delivery) -> Reply<M::Reply> + Send + Sync + 'static)
+    fn insert<M>(&mut self, handle: impl Fn(M, Envelope) -> Reply<M::Reply> + Send + Sync + 'static)
     where
         M: Message + 'static,
         M::Reply: 'static,
@@ -142,7 +142,7 @@ trait ErasedHandler: Send + Sync {
 
 struct TypedHandler<M: Message> {
     #[allow(clippy::type_complexity)]
-    handle: Box<dyn Fn(M, Delivery) -> Reply<M::Reply> + Send + Sync>,
+    handle: Box<dyn Fn(M, Envelope) -> Reply<M::Reply> + Send + Sync>,
 }
 
 impl<M: Message + 'static> ErasedHandler for TypedHandler<M>
@@ -154,7 +154,7 @@ where
             let kind = M::KIND.0;
             return Box::pin(async move { Err(RequestError::UnknownKind { kind }) });
         };
-        let reply = (self.handle)(*message, Delivery { len: None, wait });
+        let reply = (self.handle)(*message, Envelope { len: None, wait });
         Box::pin(async move { Ok(Box::new(reply.await?) as Box<dyn Any>) })
     }
 
@@ -162,7 +162,7 @@ where
         match decode::<M>(kind, &body) {
             Ok(message) => {
                 let len = Some(body.len());
-                let reply = (self.handle)(message, Delivery { len, wait });
+                let reply = (self.handle)(message, Envelope { len, wait });
                 Box::pin(async move { Ok(encode_as(kind, &reply.await?)) })
             }
             Err(error) => {

@@ -8,7 +8,7 @@ use cartwheel::limits::CLIENT_FRAME_LEN_MAX;
 use cartwheel::membership::MemberState;
 use cartwheel::message::client::{Cluster, ClusterDescription, RequestError};
 use cartwheel::message::frame::Frame;
-use cartwheel::message::hello::{Hello, PROTOCOL_VERSIONS, Speaker, Welcome};
+use cartwheel::message::hello::{Hello, PROTOCOL_VERSIONS, PeerKind, Welcome};
 use cartwheel::message::{DecodeError, Message, decode, encode_as};
 use cartwheel::node::{ClusterId, NodeId};
 use tokio::io::{AsyncWriteExt, ReadHalf, WriteHalf};
@@ -83,7 +83,7 @@ impl Seed {
         let hello = Hello {
             versions: PROTOCOL_VERSIONS,
             cluster: Some(self.cluster.0.to_be_bytes().to_vec()),
-            speaker: Speaker::Client(self.node.to_string()),
+            peer_kind: PeerKind::Client(self.node.to_string()),
             credentials: Vec::new(),
         };
         let _: Welcome = exchange(&mut write, &mut reader, &hello).await?;

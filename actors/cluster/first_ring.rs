@@ -4,18 +4,18 @@ use std::sync::Arc;
 
 use cartwheel::bucket::Bucket;
 use cartwheel::config::Config;
-use cartwheel::layout::{Layout, Member};
+use cartwheel::layout::{Layout, LayoutMember};
 use cartwheel::limits::N_DEFAULT;
 use cartwheel::ring::Ring;
 
 /// The first ring under a configuration.
 pub fn first_ring(config: &Config) -> Ring {
-    let members = config.cluster.members.iter().map(|member| Member {
+    let members = config.cluster.members.iter().map(|member| LayoutMember {
         node: member.id,
         client: member.client.clone(),
         bridge: member.bridge.clone(),
     });
-    let members: Vec<Member> = members.collect();
+    let members: Vec<LayoutMember> = members.collect();
     let layout = Layout::first(members, config.ring.partition_bits());
     Ring::new(Arc::new(layout), [Bucket::default_bucket(N_DEFAULT)])
 }

@@ -170,7 +170,7 @@ impl GossipActor {
 
     fn share(&mut self) {
         let ring = self.parts.links.ring.current();
-        self.gossip.give_up(ring.layout().lineage().lost());
+        self.gossip.force_remove(ring.layout().lineage().lost());
         if self.parts.snapshot.read().list() != self.gossip.list() {
             let members = self.gossip.list().to_bytes();
             post(&self.parts.ring_actor, SaveMembers(members));

@@ -3,10 +3,10 @@
 mod change_votes;
 mod clock_watch;
 mod cluster_clock;
-mod declared_lost;
-mod departure;
+mod decommission;
 mod first_gossip;
 mod first_ring;
+mod force_removed;
 mod gossip;
 mod known_buckets;
 mod layout_sync;
@@ -18,10 +18,10 @@ mod votes;
 
 pub use clock_watch::ClockWatch;
 pub use cluster_clock::ClusterClock;
-pub use declared_lost::{DeclaredLost, reason_of_loss};
-pub use departure::Departure;
+pub use decommission::Decommission;
 pub use first_gossip::first_gossip;
 pub use first_ring::first_ring;
+pub use force_removed::{ForceRemoved, reason_of_loss};
 pub use gossip::{GossipActor, GossipParts};
 pub use known_buckets::KnownBuckets;
 #[cfg(test)]
@@ -30,5 +30,5 @@ pub use layout_sync::{LayoutSource, LayoutSyncActor, SyncBuckets};
 pub use members::Members;
 pub use phases::Phases;
 pub use proposer::{Proposer, VOTE_TIMEOUT};
-pub use ring::{Follow, RingActor, SaveMark};
+pub use ring::{Follow, RingActor, SaveStoreState};
 pub use votes::FollowChosen;

@@ -18,7 +18,7 @@ use cartwheel::message::client::RequestError;
 use cartwheel::message::layout::LayoutPull;
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
-use cartwheel::transfer::Takeover;
+use cartwheel::transfer::Rebalance;
 
 use super::change_votes::CastVote;
 use super::gossip::Report;
@@ -45,9 +45,9 @@ pub struct Phases {
     /// Time.
     pub clock: Arc<dyn Clock>,
     /// What this node has copied of its new slices.
-    pub takeover: Snapshot<Takeover>,
+    pub rebalance: Snapshot<Rebalance>,
     /// The newest settled epoch in which it had nothing left to hand on.
-    pub handed_on: Snapshot<u64>,
+    pub drained_epoch: Snapshot<u64>,
 }
 
 impl Phases {
@@ -85,7 +85,7 @@ impl Phases {
         let ring = self.ring.current();
         let reports = Reports::of(&self.members.current(), self.clock.now());
         let state = ring.layout().state();
-        for node in reports.newer_than(state.epoch.turn()) {
+        for node in reports.newer_than(state.epoch.revision()) {
             if let Some(newer) = self.pull(node).await {
                 return Some(newer);
             }
@@ -129,10 +129,10 @@ impl Phases {
         let ring = self.ring.current();
         let gossip = self.members.current();
         let missing = self
-            .takeover
+            .rebalance
             .read()
             .missing(&ring, gossip.list(), self.node);
-        let progress = ring.progress(missing, confirmed, **self.handed_on.read());
+        let progress = ring.progress(missing, confirmed, **self.drained_epoch.read());
         if progress_of(&gossip, self.node) != Some(progress) {
             post(&self.members.actor, Report(progress));
         }

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use cartwheel::entropy::Entropy;
-use cartwheel::layout::paxos::{Ballot, Proposal, Request, Step, Voters, VotersMissing};
-use cartwheel::layout::{Epoch, Turn};
+use cartwheel::layout::paxos::{Ballot, Proposal, ProposalStep, Request, Voters, VotersMissing};
+use cartwheel::layout::{Epoch, Revision};
 use cartwheel::message::client::RequestError;
 use cartwheel::message::layout::{LayoutAccept, LayoutPrepare};
 use cartwheel::node::NodeId;
@@ -30,7 +30,7 @@ pub enum ProposalError {
     Missing(#[from] VotersMissing),
     /// Others have proposed epochs at the same time, again and again.
     #[error("{ATTEMPTS} attempts were outpaced by other proposals: try again")]
-    Outpaced,
+    Preempted,
 }
 
 impl From<ProposalError> for RequestError {
@@ -64,30 +64,30 @@ impl Proposer<'_> {
             let proposal = Proposal::begin(self.node, round, voters.clone(), epoch.clone());
             let ballot = proposal.ballot();
             match self.attempt(epoch.after, proposal).await {
-                Step::Chosen(epoch) => return Ok((epoch, ballot)),
-                Step::Missing(missing) => return Err(missing.into()),
-                Step::Outpaced { round: next } => round = next,
-                Step::Send(..) | Step::Wait => {}
+                ProposalStep::Chosen(epoch) => return Ok((epoch, ballot)),
+                ProposalStep::Missing(missing) => return Err(missing.into()),
+                ProposalStep::Preempted { round: next } => round = next,
+                ProposalStep::Send(..) | ProposalStep::Wait => {}
             }
             let pause = self.entropy.next_u64() % PAUSE_MAX_MS;
             tokio::time::sleep(Duration::from_millis(pause)).await;
         }
-        Err(ProposalError::Outpaced)
+        Err(ProposalError::Preempted)
     }
 
     /// Goes on until the proposal ends.
-    async fn attempt(&self, after: Turn, mut proposal: Proposal<Epoch>) -> Step<Epoch> {
+    async fn attempt(&self, after: Revision, mut proposal: Proposal<Epoch>) -> ProposalStep<Epoch> {
         let mut replies = FuturesUnordered::new();
         loop {
             match proposal.step() {
-                Step::Send(request, voters) => {
+                ProposalStep::Send(request, voters) => {
                     let asked = voters.into_iter();
                     let asked = asked.map(|voter| self.ask(voter, after, request.clone()));
                     replies = asked.collect();
                 }
-                Step::Wait => match replies.next().await {
+                ProposalStep::Wait => match replies.next().await {
                     Some(reply) => reply(&mut proposal),
-                    None => return Step::Wait,
+                    None => return ProposalStep::Wait,
                 },
                 end => return end,
             }
@@ -98,7 +98,7 @@ impl Proposer<'_> {
     async fn ask(
         &self,
         voter: NodeId,
-        after: Turn,
+        after: Revision,
         request: Request<Epoch>,
     ) -> Box<dyn FnOnce(&mut Proposal<Epoch>)> {
         match request.clone() {

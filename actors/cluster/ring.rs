@@ -17,10 +17,10 @@ use cartwheel::ring::Ring;
 use cartwheel::store::{
     Batch, Completion, Durability, Family, ReplicaStore, StoreError, Submission, Ticket,
 };
-use cartwheel::transfer::{Completeness, StoreMark};
+use cartwheel::transfer::{Completeness, StoreState};
 use tokio::sync::oneshot;
 
-use crate::runtime::{Board, Completions, Sink, Snapshot, read_metadata};
+use crate::runtime::{Completions, Locked, Sink, Snapshot, read_metadata};
 
 /// The ring's id in the committer; no shard has this number.
 const RING_SHARD: ShardId = ShardId(u16::MAX);
@@ -32,7 +32,7 @@ pub struct RingActor {
     node: NodeId,
     pub(super) ring: Snapshot<Ring>,
     pub(super) store: Arc<dyn ReplicaStore>,
-    pub(super) completeness: Arc<Board<Completeness>>,
+    pub(super) completeness: Arc<Locked<Completeness>>,
     pub(super) vote: EpochVote,
     pub(super) change_vote: ChangeVote,
     /// The newest layout that was given to the disk.
@@ -49,7 +49,7 @@ impl RingActor {
         node: NodeId,
         ring: Snapshot<Ring>,
         store: Arc<dyn ReplicaStore>,
-        completeness: Arc<Board<Completeness>>,
+        completeness: Arc<Locked<Completeness>>,
         store_failed: Fatal,
     ) -> Result<Self, StoreError> {
         let mut actor = Self {
@@ -220,14 +220,14 @@ impl Handler<Follow> for RingActor {
 /// Saves the current mark of the store durably.
 #[derive(Message)]
 #[rtype(result = "Result<(), RequestError>")]
-pub struct SaveMark;
+pub struct SaveStoreState;
 
-impl Handler<SaveMark> for RingActor {
+impl Handler<SaveStoreState> for RingActor {
     type Result = Saved<()>;
 
-    fn handle(&mut self, _: SaveMark, _: &mut Self::Context) -> Saved<()> {
-        let mark = self.completeness.lock().mark.to_bytes();
-        self.save(Bytes::from_static(StoreMark::KEY), mark)
+    fn handle(&mut self, _: SaveStoreState, _: &mut Self::Context) -> Saved<()> {
+        let store_state = self.completeness.lock().store_state.to_bytes();
+        self.save(Bytes::from_static(StoreState::KEY), store_state)
     }
 }
 

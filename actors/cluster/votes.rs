@@ -6,7 +6,7 @@ use bytes::Bytes;
 use cartwheel::cluster::{EpochVote, Voter};
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::layout::paxos::{Ballot, Promise, Refused, Unsaved};
-use cartwheel::layout::{Epoch, LayoutState, Turn};
+use cartwheel::layout::{Epoch, LayoutState, Revision};
 use cartwheel::message::client::RequestError;
 use cartwheel::message::layout::{LayoutAccept, LayoutPrepare};
 use cartwheel::message::{Kind, decode, encode};
@@ -38,13 +38,17 @@ impl RingActor {
         decide(Voter {
             newest: &self.newest().epoch,
             layout: self.ring.read().layout(),
-            store: &self.completeness.lock().mark,
+            store: &self.completeness.lock().store_state,
             vote: &self.vote,
         })
     }
 
     /// Replies once the vote is saved. Later requests see it at once.
-    fn cast<T: 'static>(&mut self, after: Turn, vote: Voted<Unsaved<Epoch, T>>) -> Saved<Voted<T>> {
+    fn cast<T: 'static>(
+        &mut self,
+        after: Revision,
+        vote: Voted<Unsaved<Epoch, T>>,
+    ) -> Saved<Voted<T>> {
         let unsaved = match vote {
             Ok(unsaved) => unsaved,
             Err(refused) => return Box::pin(async { Ok(Err(refused)) }),

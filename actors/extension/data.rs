@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel::coordination::{ClientRequest, Demand};
+use cartwheel::coordination::{ClientRequest, KeyRequest};
 use cartwheel::extension::Accepted;
 use cartwheel::limits::{EXTENSION_REQUESTS_MAX, REQUEST_TIMEOUT_MAX};
 use cartwheel::message::DecodeError;
@@ -142,17 +142,21 @@ impl Data {
 
     /// Reads a key, with all options.
     pub async fn send_get(&self, get: Get) -> Result<Got, RequestError> {
-        decoded(self.request(Demand::Get(get)).await?.into_got())
+        decoded(self.request(KeyRequest::Get(get)).await?.into_got())
     }
 
     /// Writes a key, with all options. A retry with the same request id is the same write.
     pub async fn send_put(&self, put: Put) -> Result<PutDone, RequestError> {
-        decoded(self.request(Demand::Put(put)).await?.into_put())
+        decoded(self.request(KeyRequest::Put(put)).await?.into_put())
     }
 
     /// Deletes from a key, with all options.
     pub async fn send_delete(&self, delete: Delete) -> Result<Deleted, RequestError> {
-        decoded(self.request(Demand::Delete(delete)).await?.into_deleted())
+        decoded(
+            self.request(KeyRequest::Delete(delete))
+                .await?
+                .into_deleted(),
+        )
     }
 
     /// The context of exactly the values of an accepted record: a write with it replaces them, a delete
@@ -169,12 +173,12 @@ impl Data {
         RequestId::new(bits[0] << 64 | bits[1])
     }
 
-    async fn request(&self, demand: Demand) -> Result<ClientReply, RequestError> {
+    async fn request(&self, key_request: KeyRequest) -> Result<ClientReply, RequestError> {
         let credit = self.credit()?;
         let (sender, reply) = oneshot::channel();
         let request = ClientRequest {
             client: ReplyTo::local(self.shards.node, sender, credit),
-            demand,
+            key_request,
             deadline: self.shards.clock.now().after(self.timeout),
             repeated: false,
             forwarded_by: None,

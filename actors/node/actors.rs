@@ -15,9 +15,9 @@ use crate::background::{
 };
 use crate::bridge::LinkKeeper;
 use crate::cluster::{ClockWatch, GossipActor, GossipParts, LayoutSyncActor, Phases, RingActor};
-use crate::runtime::{Board, Mailbox, RangeReader};
+use crate::runtime::{Mailbox, RangeReader, SharedStats};
 use crate::shard::{
-    CoordinatorActor, CoordinatorParts, ReplicaActor, ReplicaParts, ShardFigures, StartNumbers,
+    CoordinatorActor, CoordinatorParts, ReplicaActor, ReplicaParts, ShardStats, StartNumbers,
 };
 
 impl NodeParts {
@@ -84,8 +84,8 @@ impl NodeParts {
             members: self.members.clone(),
             peers: self.peers.clone(),
             clock: Arc::clone(&self.options.runtime.clock),
-            takeover: self.background.published.rebalance.clone(),
-            handed_on: self.background.published.drained_epoch.clone(),
+            rebalance: self.background.published.rebalance.clone(),
+            drained_epoch: self.background.published.drained_epoch.clone(),
         }
     }
 
@@ -140,11 +140,11 @@ impl NodeParts {
             secret: config.cluster.secret.clone(),
             cache_bytes: usize::try_from(cache_bytes).unwrap_or(usize::MAX),
             ring: self.ring.clone(),
-            hint_room: self.background.published.hint_quota.clone(),
-            forgettable: self.background.published.gc_watermark.clone(),
+            hint_quota: self.background.published.hint_quota.clone(),
+            gc_watermark: self.background.published.gc_watermark.clone(),
             state: Arc::clone(&self.services.shards.replica_states[shard.index()]),
             rebuild: Arc::clone(&self.services.rebuild),
-            figures: self.figures(shard),
+            stats: self.stats(shard),
             runtime: self.options.runtime.clone(),
             coordinator: mailboxes.coordinator.address(),
             observers: self.observers.clone(),
@@ -152,8 +152,8 @@ impl NodeParts {
         }
     }
 
-    fn figures(&self, shard: ShardId) -> Arc<Board<ShardFigures>> {
-        Arc::clone(&self.services.shards.figures[shard.index()])
+    fn stats(&self, shard: ShardId) -> Arc<SharedStats<ShardStats>> {
+        Arc::clone(&self.services.shards.stats[shard.index()])
     }
 
     fn coordinator_parts(
@@ -171,7 +171,7 @@ impl NodeParts {
             cluster_clock: self.services.cluster_clock.clone(),
             gossip: self.members.snapshot.clone(),
             peer_states: Arc::clone(&self.peer_states),
-            figures: self.figures(shard),
+            stats: self.stats(shard),
             secret: config.cluster.secret.clone(),
             options: CoordinatorOptions {
                 read_fanout: config.coordination.read_fanout,
@@ -179,7 +179,7 @@ impl NodeParts {
                 hedge_max: millis(config.coordination.hedge_max_ms),
                 silent_after: millis(config.coordination.silent_ms),
                 slow_after: millis(config.repair.slow_request_ms),
-                attempt_age_max: millis(config.repair.write_life_ms) / 3,
+                attempt_age_max: millis(config.repair.max_write_age_ms) / 3,
             },
             sweep: millis(config.coordination.sweep_ms),
             clock: Arc::clone(&self.options.runtime.clock),

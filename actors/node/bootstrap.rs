@@ -5,7 +5,7 @@ use std::time::Duration;
 use cartwheel::membership::{BootstrapError, StartAs, StartFacts};
 
 use super::parts::NodeParts;
-use crate::cluster::SaveMark;
+use crate::cluster::SaveStoreState;
 
 /// The time between two looks at the layout.
 const LOOK_PAUSE: Duration = Duration::from_millis(50);
@@ -15,12 +15,12 @@ impl NodeParts {
     /// without other owners lacks nothing.
     pub fn decide_start(&self) -> Result<StartAs, BootstrapError> {
         let (config, rebuild) = (&self.options.config, &self.services.rebuild);
-        let mark = rebuild.completeness().lock().mark.clone();
+        let store_state = rebuild.completeness().lock().store_state.clone();
         let gossip = self.members.current();
         let facts = StartFacts {
             is_sole_founder: config.is_sole_founder(),
-            is_complete: mark.is_complete,
-            has_lost: mark.has_lost,
+            is_complete: store_state.is_complete,
+            has_lost: store_state.has_lost,
             knows_others: gossip
                 .list()
                 .active()
@@ -39,7 +39,10 @@ impl NodeParts {
     /// Saves the mark before any write or member is taken: a restart would take those for the rest of a lost store.
     pub async fn found_cluster(&self) {
         // A store that fails ends the node.
-        if matches!(self.buckets.ring_actor.send(SaveMark).await, Ok(Ok(()))) {
+        if matches!(
+            self.buckets.ring_actor.send(SaveStoreState).await,
+            Ok(Ok(()))
+        ) {
             self.services.rebuild.end();
             tracing::info!("this node has founded a cluster");
         }
@@ -60,6 +63,6 @@ impl NodeParts {
 
     fn is_behind(&self) -> bool {
         let (ring, store) = (self.ring.current(), self.services.rebuild.completeness());
-        store.lock().mark.is_behind(ring.layout())
+        store.lock().store_state.is_behind(ring.layout())
     }
 }

@@ -8,7 +8,7 @@ use cartwheel::node::ShardId;
 use super::millis;
 use super::parts::NodeParts;
 use crate::bridge::{Link, LinkActor, LinkKeeper, LinkOptions, LinkParts, Seed};
-use crate::cluster::DeclaredLost;
+use crate::cluster::ForceRemoved;
 use crate::runtime::Mailbox;
 
 impl NodeParts {
@@ -62,8 +62,8 @@ impl NodeParts {
         })
     }
 
-    fn declared_lost(&self) -> DeclaredLost {
-        DeclaredLost {
+    fn force_removed(&self) -> ForceRemoved {
+        ForceRemoved {
             ring: self.ring.clone(),
             members: self.members.clone(),
             rebuild: Arc::clone(&self.services.rebuild),
@@ -80,7 +80,7 @@ impl NodeParts {
             coordinators: coordinators.map(|actor| actor.recipient()).collect(),
             layout_sync: self.services.layout_sync.clone().recipient(),
             peer_connections: Arc::clone(&self.services.peer_connections),
-            declared_lost: self.declared_lost().on_refusal(),
+            force_removed: self.force_removed().on_refusal(),
             fatal: Arc::clone(&self.options.fatal),
         }
     }

@@ -15,7 +15,7 @@ mod start_error;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cartwheel::admission::{ConnectionLimits, Door};
+use cartwheel::admission::{ConnectionLimits, ListenerKind};
 use cartwheel::config::{Config, is_loopback_by_name};
 use cartwheel::limits::BRIDGE_CONNECTIONS_MAX;
 use cartwheel::membership::{Bootstrap, StartAs};
@@ -23,7 +23,7 @@ use cartwheel::node::StoreId;
 use parts::{Mailboxes, NodeParts};
 
 use crate::HostFacts;
-use crate::cluster::{Departure, Members, reason_of_loss};
+use crate::cluster::{Decommission, Members, reason_of_loss};
 use crate::extension::{Extension, Registered};
 use crate::runtime::{Listener, Runtime};
 use crate::server::{Acceptor, Services};
@@ -64,14 +64,14 @@ pub struct Node {
     pub supervision: Arc<Supervision>,
     /// The members that it knows.
     pub members: Members,
-    departure: Departure,
+    decommission: Decommission,
     runtime: Runtime,
 }
 
 impl Node {
     /// Waits until an operator has let the node leave, it has handed all its records on, and the members know that.
     pub async fn has_left(&self) {
-        self.departure.wait().await;
+        self.decommission.wait().await;
     }
 
     /// Stops shards and extensions, without waiting for them. Connections end with the shards.
@@ -87,7 +87,7 @@ const BUCKETS_TIMEOUT: Duration = Duration::from_secs(2);
 /// Starts a node on the event loop of the caller, which has to keep running.
 pub async fn start(options: NodeOptions) -> Result<Node, StartError> {
     if let Some(reason) = reason_of_loss(&*options.runtime.store)? {
-        return Err(StartError::DeclaredLost(reason));
+        return Err(StartError::ForceRemoved(reason));
     }
     let extensions = Registered::check(&options.extensions, &options.config)?;
     let mailboxes = Mailboxes::new(options.shards);
@@ -103,7 +103,7 @@ pub async fn start(options: NodeOptions) -> Result<Node, StartError> {
     let config = &parts.options.config;
     let bridge = parts.open(config.bridge_address()).await?;
     let bridge_address = bridge.address();
-    parts.accept(bridge, Door::Bridge);
+    parts.accept(bridge, ListenerKind::Bridge);
     if start_as == StartAs::Returning {
         parts.wait_for_layout().await;
     }
@@ -111,12 +111,12 @@ pub async fn start(options: NodeOptions) -> Result<Node, StartError> {
     parts.start_clock_watch().await;
     let client = parts.open(config.client_address()).await?;
     let client_address = client.address();
-    parts.accept(client, Door::Client);
+    parts.accept(client, ListenerKind::Client);
     Ok(Node {
         client_address,
         bridge_address,
         supervision: parts.supervision,
-        departure: Departure {
+        decommission: Decommission {
             node: config.node.id,
             ring: parts.ring,
             members: parts.members.clone(),
@@ -148,18 +148,24 @@ impl NodeParts {
         Ok(listener)
     }
 
-    fn accept(&self, listener: Box<dyn Listener>, door: Door) {
+    fn accept(&self, listener: Box<dyn Listener>, listener_kind: ListenerKind) {
         let clients = &self.options.config.clients;
-        let connections_max = match door {
-            Door::Client => clients.connections_max as usize,
-            Door::Bridge => BRIDGE_CONNECTIONS_MAX,
+        let connections_max = match listener_kind {
+            ListenerKind::Client => clients.connections_max as usize,
+            ListenerKind::Bridge => BRIDGE_CONNECTIONS_MAX,
         };
         let limits = ConnectionLimits {
             connections_max,
             idle_timeout: millis(clients.idle_timeout_ms),
         };
         let services: &Arc<Services> = &self.services;
-        Acceptor::new(services, &self.options.runtime.shards, door, limits).start(listener);
+        Acceptor::new(
+            services,
+            &self.options.runtime.shards,
+            listener_kind,
+            limits,
+        )
+        .start(listener);
     }
 }
 

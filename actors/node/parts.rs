@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use cartwheel::clock_offset::ClockOffsets;
 use cartwheel::config::Config;
-use cartwheel::hints::{HintCounts, HintRoom};
+use cartwheel::hints::{HintCounts, HintQuota};
 use cartwheel::limits::UNFINISHED_SHARE_BYTES;
 use cartwheel::membership::{Member, MemberList};
 use cartwheel::node::{IncarnationId, ShardId};
@@ -130,7 +130,7 @@ impl NodeParts {
             identity,
             cluster_clock: routes.cluster_clock,
             rebuild,
-            record_life: millis(config.repair.write_life_ms) / 3,
+            record_life: millis(config.repair.max_write_age_ms) / 3,
             shards,
             router: peers.handle_locally(router),
             extensions: extensions.kinds(),
@@ -273,7 +273,7 @@ fn dispatcher(
             .map(|shard| shard.replica.address())
             .collect(),
         replica_states: shards.clone().map(|_| Arc::default()).collect(),
-        figures: shards.map(|_| Arc::default()).collect(),
+        stats: shards.map(|_| Arc::default()).collect(),
     }
 }
 
@@ -286,7 +286,7 @@ fn background(
     rebuild: &Arc<StoreRebuild>,
 ) -> Arc<NodeContext> {
     let (node, config) = (options.config.node.id, options.config.repair.clone());
-    let quota = HintRoom::new(config.hint_bounds(), &HintCounts::default(), options.shards);
+    let quota = HintQuota::new(config.hint_bounds(), &HintCounts::default(), options.shards);
     Arc::new(NodeContext {
         node,
         config,

@@ -16,7 +16,7 @@ use crate::background::NodeContext;
 use crate::bridge::{Links, MissingHandler, PeerIdentity, Peers, Router};
 use crate::cluster::{ClockWatch, ClusterClock, GossipActor, LayoutSource, Members, RingActor};
 use crate::extension::Registered;
-use crate::runtime::{Board, StoreReader};
+use crate::runtime::{SharedStats, StoreReader};
 use crate::shard::{PeerStates, ShardDispatcher};
 use crate::supervision::Supervision;
 
@@ -106,7 +106,7 @@ impl Routes<'_> {
         }
     }
 
-    fn lists(&self, outcomes: &Arc<Board<OutcomeCounters>>) -> ListAdmin {
+    fn lists(&self, outcomes: &Arc<SharedStats<OutcomeCounters>>) -> ListAdmin {
         ListAdmin {
             node: self.identity.node,
             ring: self.shards.ring.clone(),
@@ -120,7 +120,7 @@ impl Routes<'_> {
         }
     }
 
-    fn status(&self, lists: Arc<Board<OutcomeCounters>>) -> StatusAdmin {
+    fn status(&self, lists: Arc<SharedStats<OutcomeCounters>>) -> StatusAdmin {
         StatusAdmin {
             identity: self.identity.clone(),
             host: Arc::clone(&self.options.host),

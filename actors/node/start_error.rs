@@ -28,7 +28,7 @@ pub enum StartError {
     Bootstrap(#[from] BootstrapError),
     /// The node was declared lost.
     #[error("{0}")]
-    DeclaredLost(String),
+    ForceRemoved(String),
     /// The store can't be read.
     #[error(transparent)]
     Store(#[from] StoreError),

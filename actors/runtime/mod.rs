@@ -2,7 +2,6 @@
 //! actors run on a machine and in a simulation. Mailboxes, snapshots and boards connect the
 //! actors.
 
-mod board;
 mod clock;
 mod completions;
 mod entropy;
@@ -11,6 +10,7 @@ mod metadata;
 mod network;
 mod range_reader;
 mod shards;
+mod shared_stats;
 mod snapshot;
 mod store_rebuild;
 
@@ -18,7 +18,6 @@ use std::sync::Arc;
 
 use cartwheel::store::ReplicaStore;
 
-pub(crate) use board::Board;
 pub use clock::{Clock, MonotonicClock};
 pub(crate) use completions::{Completions, Sink};
 pub use entropy::{EntropySource, OsEntropy, SeededEntropy};
@@ -27,6 +26,7 @@ pub(crate) use metadata::read_metadata;
 pub use network::{Arriving, Listener, Network, Stream, TcpNetwork};
 pub(crate) use range_reader::{RangeReader, StoreReader};
 pub use shards::{ArbiterShards, LocalShards, Shards};
+pub(crate) use shared_stats::{Locked, SharedStats};
 pub(crate) use snapshot::Snapshot;
 pub(crate) use store_rebuild::StoreRebuild;
 

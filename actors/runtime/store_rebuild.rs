@@ -7,14 +7,14 @@ use std::time::Duration;
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::membership::MemberList;
 use cartwheel::message::client::RebuildStatus;
-use cartwheel::message::hello::StoreState;
+use cartwheel::message::hello::RebuildState;
 use cartwheel::node::{IncarnationId, NodeId, StoreId};
 use cartwheel::repair::Exchanged;
 use cartwheel::ring::Ring;
 use cartwheel::store::{Family, SliceId, StoreAge, StoreError};
-use cartwheel::transfer::{Completeness, SliceState, StoreMark};
+use cartwheel::transfer::{Completeness, SliceState, StoreState};
 
-use super::{Board, Runtime, Snapshot, read_metadata};
+use super::{Locked, Runtime, Snapshot, read_metadata};
 
 /// The time between two comparisons while the store is new: reads wait, or it needs its mark before the others go
 /// down.
@@ -28,9 +28,9 @@ pub struct StoreRebuild {
     node: NodeId,
     ring: Snapshot<Ring>,
 
-    completeness: Arc<Board<Completeness>>,
+    completeness: Arc<Locked<Completeness>>,
     /// A copy for the shards, which need no lock once the store is complete. It changes under that lock.
-    is_new: AtomicBool,
+    is_rebuilding: AtomicBool,
     /// Whether the store had a record at the start, or one was queued since.
     has_records: AtomicBool,
 }
@@ -43,10 +43,10 @@ impl StoreRebuild {
         ring: &Snapshot<Ring>,
         runtime: &Runtime,
     ) -> Result<Self, StoreError> {
-        let (store, key) = (&*runtime.store, StoreMark::KEY);
-        let mark = read_metadata(store, key, "mark of the store", StoreMark::parse)?;
-        let mark = mark.unwrap_or_default();
-        let completeness = Completeness::new(node, mark.started(id, incarnation));
+        let (store, key) = (&*runtime.store, StoreState::KEY);
+        let store_state = read_metadata(store, key, "mark of the store", StoreState::parse)?;
+        let store_state = store_state.unwrap_or_default();
+        let completeness = Completeness::new(node, store_state.started(id, incarnation));
         // A damaged first table must not keep the node from starting.
         let first = store.scan(Family::Objects, &[], &[u8::MAX; 4], 1);
         let has_records = !first.is_ok_and(|first| first.is_empty());
@@ -54,35 +54,40 @@ impl StoreRebuild {
             node,
             ring: ring.clone(),
 
-            is_new: AtomicBool::new(completeness.is_new()),
+            is_rebuilding: AtomicBool::new(completeness.is_rebuilding()),
             has_records: AtomicBool::new(has_records),
-            completeness: Arc::new(Board::new(completeness)),
+            completeness: Arc::new(Locked::new(completeness)),
         })
     }
 
     /// Whether the store is new or was rolled back, and nothing says yet that it is complete.
-    pub fn is_new(&self) -> bool {
-        self.is_new.load(Ordering::Relaxed)
+    pub fn is_rebuilding(&self) -> bool {
+        self.is_rebuilding.load(Ordering::Relaxed)
     }
 
     /// The state with the mark of the store, for those who read the mark.
-    pub fn completeness(&self) -> Arc<Board<Completeness>> {
+    pub fn completeness(&self) -> Arc<Locked<Completeness>> {
         Arc::clone(&self.completeness)
     }
 
     /// The age of the store at the next comparison. The mark has to be saved before a peer hears of it.
     pub fn next_age(&self) -> Option<StoreAge> {
-        self.completeness.lock().mark.compare()
+        self.completeness.lock().store_state.compare()
+    }
+
+    /// Whether the store surely had writes that it lacks.
+    pub fn has_lost(&self) -> bool {
+        self.completeness.lock().store_state.has_lost
     }
 
     /// Notes the age of a peer's store. Returns whether it is news.
     pub fn hear_age(&self, peer: NodeId, age: StoreAge) -> bool {
-        self.completeness.lock().mark.hear(peer, age)
+        self.completeness.lock().store_state.hear(peer, age)
     }
 
     /// The last age that was heard of a peer's store.
     pub fn remembered(&self, peer: NodeId) -> Option<StoreAge> {
-        self.completeness.lock().mark.of(peer)
+        self.completeness.lock().store_state.of(peer)
     }
 
     /// Takes the age that a peer remembers of this node's store, which is rebuilt if it lacks what it had then.
@@ -110,19 +115,19 @@ impl StoreRebuild {
     }
 
     /// The state of the store, for its peers.
-    pub fn state(&self) -> StoreState {
-        if !self.is_new() {
-            return StoreState::Complete;
+    pub fn state(&self) -> RebuildState {
+        if !self.is_rebuilding() {
+            return RebuildState::Complete;
         }
         if self.has_records.load(Ordering::Relaxed) {
-            StoreState::Partial
+            RebuildState::Partial
         } else {
-            StoreState::Empty
+            RebuildState::Empty
         }
     }
 
     /// Notes that a peer has connected.
-    pub fn heard(&self, peer: NodeId, state: StoreState) {
+    pub fn heard(&self, peer: NodeId, state: RebuildState) {
         self.completeness.lock().progress.heard(peer, state);
     }
 
@@ -143,7 +148,7 @@ impl StoreRebuild {
 
     /// Whether the store may lack an acknowledged write of a slice.
     pub fn lacks(&self, slice: SliceId) -> bool {
-        self.is_new()
+        self.is_rebuilding()
             && !failpoints::is_planted(PlantedBug::ReadTheEmpty)
             && self.state_of(&self.ring.read(), slice) == SliceState::Missing
     }
@@ -154,7 +159,7 @@ impl StoreRebuild {
 
     /// The slices of the node in this state.
     pub fn count(&self, state: SliceState) -> usize {
-        if !self.is_new() {
+        if !self.is_rebuilding() {
             return 0;
         }
         let ring = self.ring.current();
@@ -179,13 +184,13 @@ impl StoreRebuild {
             true => FIRST_PAUSE,
             false => REBUILD_PAUSE,
         };
-        self.is_new().then_some(pause)
+        self.is_rebuilding().then_some(pause)
     }
 
     /// Whether the store needs its mark.
     pub fn is_due(&self) -> bool {
         let states = [SliceState::Missing, SliceState::First];
-        self.is_new() && states.into_iter().all(|state| self.count(state) == 0)
+        self.is_rebuilding() && states.into_iter().all(|state| self.count(state) == 0)
     }
 
     /// Marks the store as complete, which counts once the mark is saved. Returns false if it is not due: a handshake on
@@ -196,13 +201,15 @@ impl StoreRebuild {
 
     /// Marks the store as that of a new cluster, which lacks nothing. That counts once the mark is saved.
     pub fn found_cluster(&self) {
-        self.change(|store| (store.mark.is_complete, store.mark.has_lost) = (true, false));
+        self.change(|store| {
+            (store.store_state.is_complete, store.store_state.has_lost) = (true, false)
+        });
     }
 
     /// Marks the store as having lost writes, although no peer has said so yet.
     pub fn lose(&self) {
         self.change(|store| {
-            store.mark.lose();
+            store.store_state.lose();
             store.progress.begin();
         });
     }
@@ -215,7 +222,8 @@ impl StoreRebuild {
     fn change<T>(&self, change: impl FnOnce(&mut Completeness) -> T) -> T {
         let mut completeness = self.completeness.lock();
         let outcome = change(&mut completeness);
-        self.is_new.store(completeness.is_new(), Ordering::Relaxed);
+        self.is_rebuilding
+            .store(completeness.is_rebuilding(), Ordering::Relaxed);
         outcome
     }
 }

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use cartwheel::admission::{
-    Admitted, ClientAddress, ConnectionId, ConnectionLimits, Connections, Door, Notices,
+    Admitted, ClientAddress, ConnectionId, ConnectionLimits, Connections, ListenerKind, Notices,
 };
 use cartwheel::limits::CONNECTIONS_CLOSING_MAX;
 use cartwheel::node::ShardId;
@@ -31,7 +31,7 @@ const REFUSALS_MAX: usize = CONNECTIONS_CLOSING_MAX / 2;
 pub struct Acceptor {
     services: Arc<Services>,
     shards: Arc<dyn Shards>,
-    door: Door,
+    listener_kind: ListenerKind,
     limits: ConnectionLimits,
     table: Arc<Table>,
     refusals: Arc<Semaphore>,
@@ -60,13 +60,13 @@ impl Acceptor {
     pub fn new(
         services: &Arc<Services>,
         shards: &Arc<dyn Shards>,
-        door: Door,
+        listener_kind: ListenerKind,
         limits: ConnectionLimits,
     ) -> Self {
         Self {
             services: Arc::clone(services),
             shards: Arc::clone(shards),
-            door,
+            listener_kind,
             limits,
             table: Arc::new(Mutex::new(Connections::new(limits))),
             refusals: Arc::new(Semaphore::new(REFUSALS_MAX)),
@@ -119,7 +119,7 @@ impl Acceptor {
         };
         if let Some(summary) = notices.add(closed, refused, now) {
             tracing::warn!(
-                listener = self.door.name(),
+                listener = self.listener_kind.name(),
                 limit = self.limits.connections_max,
                 closed = summary.closed,
                 refused = summary.refused,
@@ -150,9 +150,9 @@ impl Acceptor {
         slot: Slot,
         turn: u64,
     ) {
-        let (services, door) = (Arc::clone(&self.services), self.door);
+        let (services, listener_kind) = (Arc::clone(&self.services), self.listener_kind);
         self.on_shard(turn, arriving, async move |stream| {
-            serve(services, stream, door, state).await;
+            serve(services, stream, listener_kind, state).await;
             drop(slot);
         });
     }
@@ -161,9 +161,9 @@ impl Acceptor {
         let Ok(refusal) = Arc::clone(&self.refusals).try_acquire_owned() else {
             return;
         };
-        let (services, door) = (Arc::clone(&self.services), self.door);
+        let (services, listener_kind) = (Arc::clone(&self.services), self.listener_kind);
         self.on_shard(turn, arriving, async move |stream| {
-            refuse(&services, door, stream).await;
+            refuse(&services, listener_kind, stream).await;
             drop((refusal, permit));
         });
     }

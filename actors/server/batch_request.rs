@@ -1,6 +1,6 @@
 //! The items of a client's batch.
 
-use cartwheel::coordination::Demand;
+use cartwheel::coordination::KeyRequest;
 use cartwheel::limits::BATCH_ITEMS_MAX;
 use cartwheel::message::client::{DeleteBatch, GetBatch, PutBatch, RequestError};
 use cartwheel::message::frame::Frame;
@@ -38,23 +38,23 @@ fn check_len(items: usize) -> Result<(), RequestError> {
 }
 
 /// Decodes the requests of a batch, unless there are too many.
-pub fn demands(frame: &Frame) -> Result<Vec<Demand>, RequestError> {
+pub fn key_requests(frame: &Frame) -> Result<Vec<KeyRequest>, RequestError> {
     check_items(frame)?;
     let (kind, body) = (frame.kind, &frame.body);
-    let demands: Result<Vec<Demand>, _> = match kind {
+    let key_requests: Result<Vec<KeyRequest>, _> = match kind {
         GetBatch::KIND => decode(kind, body)
-            .map(|GetBatch { items }| items.into_iter().map(Demand::Get).collect()),
+            .map(|GetBatch { items }| items.into_iter().map(KeyRequest::Get).collect()),
         PutBatch::KIND => decode(kind, body)
-            .map(|PutBatch { items }| items.into_iter().map(Demand::Put).collect()),
+            .map(|PutBatch { items }| items.into_iter().map(KeyRequest::Put).collect()),
         _ => decode(kind, body)
-            .map(|DeleteBatch { items }| items.into_iter().map(Demand::Delete).collect()),
+            .map(|DeleteBatch { items }| items.into_iter().map(KeyRequest::Delete).collect()),
     };
-    let demands = demands.map_err(|error| RequestError::Malformed {
+    let key_requests = key_requests.map_err(|error| RequestError::Malformed {
         kind: kind.0,
         cause: error.cause,
     })?;
-    check_len(demands.len())?;
-    Ok(demands)
+    check_len(key_requests.len())?;
+    Ok(key_requests)
 }
 
 #[cfg(test)]
@@ -79,6 +79,6 @@ mod tests {
         };
         let (items, limit) = (500_000, BATCH_ITEMS_MAX as u64);
         let refused = RequestError::BatchTooLong { items, limit };
-        assert_eq!(demands(&frame).err(), Some(refused));
+        assert_eq!(key_requests(&frame).err(), Some(refused));
     }
 }

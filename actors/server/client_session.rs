@@ -5,8 +5,8 @@
 
 use std::sync::Arc;
 
-use cartwheel::admission::Door;
-use cartwheel::coordination::{ClientRequest, Demand};
+use cartwheel::admission::ListenerKind;
+use cartwheel::coordination::{ClientRequest, KeyRequest};
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::limits::{SESSION_BYTES_MAX, SESSION_REQUESTS_MAX};
 use cartwheel::message::client::{ClientReply, RequestError};
@@ -15,7 +15,7 @@ use cartwheel::message::{Kind, Path, Sender, TableEntry};
 use cartwheel::node::NodeId;
 use tokio::io::{ReadHalf, WriteHalf};
 
-use super::batch_request::demands;
+use super::batch_request::key_requests;
 use super::connection_state::ConnectionState;
 use super::refusals::{REPLACED_TIMEOUT, bad_frame, dismiss, last_frame};
 use super::services::{CLIENT_REPLY_LEN_MAX, Services};
@@ -104,7 +104,7 @@ impl Session {
     async fn end_replaced(&self, written: impl Future<Output = ()>) {
         let _ = self
             .outbox
-            .push(&last_frame(self.services.limit_error(Door::Client)));
+            .push(&last_frame(self.services.limit_error(ListenerKind::Client)));
         self.outbox.close();
         let _ = tokio::time::timeout(REPLACED_TIMEOUT, written).await;
     }
@@ -154,8 +154,8 @@ impl Session {
         };
         match (sender, path) {
             (_, Path::Handshake) => reply_to.reply(Err(RequestError::HelloExpected)),
-            (Sender::Client, Path::Hot) => match Demand::decode(frame.kind, &frame.body) {
-                Ok(demand) => self.request(reply_to, demand, &frame, requests),
+            (Sender::Client, Path::Hot) => match KeyRequest::decode(frame.kind, &frame.body) {
+                Ok(key_request) => self.request(reply_to, key_request, &frame, requests),
                 Err(error) => reply_to.reply(Err(error)),
             },
             (Sender::Client, Path::Batch) => self.batch(reply_to, &frame, requests),
@@ -174,13 +174,13 @@ impl Session {
     fn request(
         &self,
         reply_to: ReplyTo,
-        demand: Demand,
+        key_request: KeyRequest,
         frame: &Frame,
         requests: &mut RequestBatch<'_>,
     ) {
         requests.push(ClientRequest {
             client: reply_to,
-            demand,
+            key_request,
             deadline: self.services.shards.deadline(frame.remaining_ms),
             repeated: frame.flags == Flags::REPEATED,
             forwarded_by: None,
@@ -188,14 +188,14 @@ impl Session {
     }
 
     fn batch(&self, reply_to: ReplyTo, frame: &Frame, requests: &mut RequestBatch<'_>) {
-        let demands = match demands(frame) {
-            Ok(demands) => demands,
+        let key_requests = match key_requests(frame) {
+            Ok(key_requests) => key_requests,
             Err(error) => return reply_to.reply(Err(error)),
         };
-        let batch = BatchReply::new(demands.len(), reply_to);
-        for (slot, demand) in demands.into_iter().enumerate() {
+        let batch = BatchReply::new(key_requests.len(), reply_to);
+        for (slot, key_request) in key_requests.into_iter().enumerate() {
             let slot = ReplyTo::batch_slot(self.node(), Arc::clone(&batch), slot);
-            self.request(slot, demand, frame, requests);
+            self.request(slot, key_request, frame, requests);
         }
     }
 

@@ -12,14 +12,14 @@ use crate::wire::Outbox;
 /// Shared by the session of a connection and the table of its listener.
 #[derive(Debug, Default)]
 pub struct ConnectionState {
-    speaker: OnceLock<Speaker>,
+    peer_kind: OnceLock<PeerKind>,
     /// The last activity, in microseconds of the node's clock.
     active: AtomicU64,
     replaced: Notify,
 }
 
 #[derive(Debug)]
-enum Speaker {
+enum PeerKind {
     Client(Arc<Outbox>),
     Node,
 }
@@ -29,12 +29,12 @@ impl ConnectionState {
     pub fn set_client(&self, outbox: &Arc<Outbox>, now: Moment) {
         self.active(now);
         // Set once: there is one handshake per connection.
-        let _ = self.speaker.set(Speaker::Client(Arc::clone(outbox)));
+        let _ = self.peer_kind.set(PeerKind::Client(Arc::clone(outbox)));
     }
 
     /// Marks the connection as a peer's: links are never idle.
     pub fn set_peer(&self) {
-        let _ = self.speaker.set(Speaker::Node);
+        let _ = self.peer_kind.set(PeerKind::Node);
     }
 
     /// Records activity.
@@ -55,14 +55,14 @@ impl ConnectionState {
 
 impl Connection for ConnectionState {
     fn activity(&self, now: Moment) -> Activity {
-        match self.speaker.get() {
+        match self.peer_kind.get() {
             None => Activity::Silent,
-            Some(Speaker::Node) => Activity::Busy,
-            Some(Speaker::Client(outbox)) if outbox.is_busy() => {
+            Some(PeerKind::Node) => Activity::Busy,
+            Some(PeerKind::Client(outbox)) if outbox.is_busy() => {
                 self.active(now);
                 Activity::Busy
             }
-            Some(Speaker::Client(_)) => {
+            Some(PeerKind::Client(_)) => {
                 Activity::Idle(Moment::from_micros(self.active.load(Ordering::Relaxed)))
             }
         }

@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use cartwheel::admission::{Admission, Door, HandshakeCheck, admission};
+use cartwheel::admission::{Admission, HandshakeCheck, ListenerKind, admission};
 use cartwheel::limits::{CLIENT_FRAME_LEN_MAX, SESSION_REQUESTS_MAX};
 use cartwheel::message::client::RequestError;
 use cartwheel::message::frame::Frame;
-use cartwheel::message::hello::{Hello, Speaker, Welcome};
+use cartwheel::message::hello::{Hello, PeerKind, Welcome};
 use cartwheel::message::{Message, encode_as};
 use cartwheel::node::{IncarnationId, NodeId};
 use tokio::io::{AsyncWriteExt, ReadHalf, WriteHalf};
@@ -30,18 +30,23 @@ type Reader = FrameReader<ReadHalf<Box<dyn Stream>>>;
 pub async fn serve(
     services: Arc<Services>,
     stream: Box<dyn Stream>,
-    door: Door,
+    listener_kind: ListenerKind,
     state: Arc<ConnectionState>,
 ) {
     let (read, write) = tokio::io::split(stream);
-    let reader = match door {
-        Door::Client => FrameReader::from_client(read, CLIENT_FRAME_LEN_MAX, &services.unfinished),
-        Door::Bridge => FrameReader::from_node(read, CLIENT_FRAME_LEN_MAX),
+    let reader = match listener_kind {
+        ListenerKind::Client => {
+            FrameReader::from_client(read, CLIENT_FRAME_LEN_MAX, &services.unfinished)
+        }
+        ListenerKind::Bridge => FrameReader::from_node(read, CLIENT_FRAME_LEN_MAX),
     };
-    let handshake = tokio::time::timeout(HANDSHAKE_TIMEOUT, shake_hands(&services, reader, door));
+    let handshake = tokio::time::timeout(
+        HANDSHAKE_TIMEOUT,
+        shake_hands(&services, reader, listener_kind),
+    );
     let handshake = tokio::select! {
         biased;
-        () = state.replaced() => return end_replaced(&services, door, write).await,
+        () = state.replaced() => return end_replaced(&services, listener_kind, write).await,
         handshake = handshake => handshake,
     };
     match handshake {
@@ -51,9 +56,13 @@ pub async fn serve(
 }
 
 /// Sends the error of a connection that was replaced before its handshake was over.
-async fn end_replaced(services: &Services, door: Door, mut write: WriteHalf<Box<dyn Stream>>) {
+async fn end_replaced(
+    services: &Services,
+    listener_kind: ListenerKind,
+    mut write: WriteHalf<Box<dyn Stream>>,
+) {
     let mut bytes = BytesMut::new();
-    last_frame(services.limit_error(door)).encode(&mut bytes);
+    last_frame(services.limit_error(listener_kind)).encode(&mut bytes);
     // The connection ends whether or not the client reads this.
     let _ = tokio::time::timeout(REPLACED_TIMEOUT, write.write_all(&bytes)).await;
 }
@@ -67,14 +76,18 @@ enum Handshake {
     Ended,
 }
 
-async fn shake_hands(services: &Services, mut reader: Reader, door: Door) -> Handshake {
+async fn shake_hands(
+    services: &Services,
+    mut reader: Reader,
+    listener_kind: ListenerKind,
+) -> Handshake {
     let first = match reader.first_frame().await {
         Ok(first) => first,
         Err(ReadError::Ended(_)) => return Handshake::Ended,
         Err(error) => return Handshake::Refused(reader, last_frame(bad_frame(&error))),
     };
     let refusal = |error| reply_frame(Hello::KIND, first.call, Err(error));
-    let (speaker, version) = match check_hello(services, &first, door) {
+    let (peer_kind, version) = match check_hello(services, &first, listener_kind) {
         Ok(checked) => checked,
         Err(error) => return Handshake::Refused(reader, refusal(error)),
     };
@@ -82,9 +95,9 @@ async fn shake_hands(services: &Services, mut reader: Reader, door: Door) -> Han
         let welcome = encode_as(Hello::KIND, &welcome(services, peer, version));
         reply_frame(Hello::KIND, first.call, Ok(welcome))
     };
-    match speaker {
-        Speaker::Client(_) => Handshake::Client(reader, welcome(None)),
-        Speaker::Node {
+    match peer_kind {
+        PeerKind::Client(_) => Handshake::Client(reader, welcome(None)),
+        PeerKind::Node {
             node: peer,
             incarnation,
             address,
@@ -106,8 +119,8 @@ async fn shake_hands(services: &Services, mut reader: Reader, door: Door) -> Han
 fn check_hello(
     services: &Services,
     first: &Frame,
-    door: Door,
-) -> Result<(Speaker, u16), RequestError> {
+    listener_kind: ListenerKind,
+) -> Result<(PeerKind, u16), RequestError> {
     let (ring, gossip) = (services.shards.ring.current(), services.members.current());
     let check = HandshakeCheck {
         node: services.identity.node,
@@ -116,7 +129,7 @@ fn check_hello(
         members: gossip.list(),
         settings: &services.identity.settings,
     };
-    check.check(first, door)
+    check.check(first, listener_kind)
 }
 
 /// Refuses a peer while another live process with its node id replies at the peer's address.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cartwheel::admission::is_shut_out;
-use cartwheel::coordination::{ClientRequest, Demand, check_forwarded_write};
+use cartwheel::coordination::{ClientRequest, KeyRequest, check_forwarded_write};
 use cartwheel::limits::{BACKGROUND_CREDITS, EXTENSION_CREDITS};
 use cartwheel::message::client::RequestError;
 use cartwheel::message::frame::Frame;
@@ -150,7 +150,9 @@ impl PeerSession {
         for item in items {
             match self.target(ring, &item.address, is_late || item.fallback) {
                 // It may own the key in the layout that the peer knows.
-                Ok(target) if is_late && !self.owns(&target) && self.services.rebuild.is_new() => {
+                Ok(target)
+                    if is_late && !self.owns(&target) && self.services.rebuild.is_rebuilding() =>
+                {
                     failed.push((item.operation, ReplicaError::Rebuilding));
                 }
                 Ok(target) => {
@@ -248,12 +250,12 @@ impl PeerSession {
         item: &ForwardItem,
         age_ms: u64,
     ) -> Result<ClientRequest<ReplyTo>, RequestError> {
-        let demand = Demand::decode(item.kind, &item.body)?;
-        if demand.is_write() {
+        let key_request = KeyRequest::decode(item.kind, &item.body)?;
+        if key_request.is_write() {
             check_forwarded_write(age_ms, Duration::from_millis(item.remaining_ms.into()))?;
         }
         let shards = &self.services.shards;
-        if shards.ring.current().bucket(demand.bucket()).is_err() {
+        if shards.ring.current().bucket(key_request.bucket()).is_err() {
             self.services.sync_buckets(self.peer);
         }
         let outbox = Arc::clone(&self.outbox);
@@ -262,7 +264,7 @@ impl PeerSession {
             deadline: shards.deadline(item.remaining_ms),
             repeated: item.repeated,
             forwarded_by: Some(self.peer),
-            demand,
+            key_request,
         })
     }
 

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cartwheel::admission::Door;
+use cartwheel::admission::ListenerKind;
 use cartwheel::limits::{BRIDGE_CONNECTIONS_MAX, CLIENT_FRAME_LEN_MAX, HALF_FRAME_TIMEOUT};
 use cartwheel::message::client::RequestError;
 use cartwheel::message::frame::Frame;
@@ -52,12 +52,16 @@ pub async fn dismiss(
 }
 
 /// Refuses a connection over the limit, in reply to its `Hello`.
-pub async fn refuse(services: &Services, door: Door, stream: Box<dyn Stream>) {
+pub async fn refuse(services: &Services, listener_kind: ListenerKind, stream: Box<dyn Stream>) {
     let refusing = async {
         let (read, write) = tokio::io::split(stream);
         let mut reader = FrameReader::from_client(read, CLIENT_FRAME_LEN_MAX, &services.unfinished);
         if let Ok(first) = reader.first_frame().await {
-            let refusal = reply_frame(Hello::KIND, first.call, Err(services.limit_error(door)));
+            let refusal = reply_frame(
+                Hello::KIND,
+                first.call,
+                Err(services.limit_error(listener_kind)),
+            );
             refuse_with(services, &refusal, &mut reader, write).await;
         }
     };
@@ -77,12 +81,12 @@ pub async fn refuse_with(
 
 impl Services {
     /// The error of a connection that is refused or replaced at the limit.
-    pub fn limit_error(&self, door: Door) -> RequestError {
-        match door {
-            Door::Client => RequestError::TooManyConnections {
+    pub fn limit_error(&self, listener_kind: ListenerKind) -> RequestError {
+        match listener_kind {
+            ListenerKind::Client => RequestError::TooManyConnections {
                 limit: u64::from(self.connections_max),
             },
-            Door::Bridge => RequestError::NotServing {
+            ListenerKind::Bridge => RequestError::NotServing {
                 node: self.identity.node,
                 cause: format!("connection limit for nodes reached ({BRIDGE_CONNECTIONS_MAX})"),
             },

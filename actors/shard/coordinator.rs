@@ -20,15 +20,15 @@ use cartwheel::store::StoredKey;
 use cartwheel::time::Moment;
 use cartwheel::version::ContextSecret;
 
-use super::figures::ShardFigures;
 use super::peer_batches::PeerBatches;
 use super::peer_states::PeerStates;
 use super::replica::{Commands, ReplicaActor, Requester};
 use super::start_numbers::StartNumbers;
-use crate::bridge::{Lane, PeerEvent};
+use super::stats::ShardStats;
+use crate::bridge::{PeerEvent, ShardLinks};
 use crate::cluster::ClusterClock;
 use crate::failpoints::{Step, step};
-use crate::runtime::{Board, Clock, Snapshot, post};
+use crate::runtime::{Clock, SharedStats, Snapshot, post};
 use crate::wire::{ForwardedReplies, ReplyTo};
 
 /// The sweeps without any operation after which they become rare: their wake-ups are half of an idle node's CPU time.
@@ -55,7 +55,7 @@ pub struct CoordinatorParts {
     /// Shows the state of the peers.
     pub peer_states: Arc<PeerStates>,
     /// Shows the figures of the shard.
-    pub figures: Arc<Board<ShardFigures>>,
+    pub stats: Arc<SharedStats<ShardStats>>,
     /// The cluster's secret.
     pub secret: ContextSecret,
     /// The configured options.
@@ -67,7 +67,7 @@ pub struct CoordinatorParts {
     /// The shard's replica.
     pub replica: Addr<ReplicaActor>,
     /// The shard's links.
-    pub links: Snapshot<Lane>,
+    pub links: Snapshot<ShardLinks>,
 }
 
 /// Runs the requests of one shard.
@@ -138,8 +138,8 @@ impl CoordinatorActor {
     }
 
     fn report(&self, now: Moment) {
-        let mut figures = self.parts.figures.lock();
-        figures.report_coordinator(&self.machine, now);
+        let mut stats = self.parts.stats.lock();
+        stats.report_coordinator(&self.machine, now);
     }
 
     /// Sets a timer for a deadline before the next sweep, so that its client gets a timely reply. There

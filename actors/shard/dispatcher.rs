@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use actix::Addr;
 use arc_swap::Guard;
-use cartwheel::background::Foreground;
+use cartwheel::background::ClientLoad;
 use cartwheel::coordination::{ClientRequest, Missed, time_to_answer};
 use cartwheel::limits::REQUEST_TIMEOUT_MAX;
 use cartwheel::node::{NodeId, ShardId};
@@ -16,10 +16,10 @@ use cartwheel::time::Moment;
 
 use super::ReplicaState;
 use super::coordinator::{CoordinatorActor, HandOff, RepairLocal, Requests};
-use super::figures::ShardFigures;
 use super::replica::{Commands, ReplicaActor, Requester};
+use super::stats::ShardStats;
 use super::unknown_buckets::UnknownBuckets;
-use crate::runtime::{Board, Clock, Snapshot, post};
+use crate::runtime::{Clock, SharedStats, Snapshot, post};
 use crate::wire::ReplyTo;
 
 /// The shards of a node, as connections and extensions reach them.
@@ -39,7 +39,7 @@ pub struct ShardDispatcher {
     /// The replicas, by shard.
     pub replicas: Vec<Addr<ReplicaActor>>,
     /// What these actors show, by shard.
-    pub figures: Vec<Arc<Board<ShardFigures>>>,
+    pub stats: Vec<Arc<SharedStats<ShardStats>>>,
     pub replica_states: Vec<Arc<ReplicaState>>,
 }
 
@@ -76,10 +76,10 @@ impl ShardDispatcher {
     }
 
     /// The client requests that the node has answered since its start.
-    pub fn foreground(&self) -> Foreground {
-        let mut sum = Foreground::default();
-        for figures in &self.figures {
-            let counters = figures.lock().coordinator;
+    pub fn client_load(&self) -> ClientLoad {
+        let mut sum = ClientLoad::default();
+        for stats in &self.stats {
+            let counters = stats.lock().coordinator;
             sum.answered += counters.requests.all().answered();
             sum.slow += counters.slow;
         }
@@ -126,8 +126,11 @@ pub struct RequestBatch<'a> {
 impl RequestBatch<'_> {
     /// Adds a request to the shard of its key.
     pub fn push(&mut self, request: ClientRequest<ReplyTo>) {
-        let (demand, shards) = (&request.demand, self.dispatcher.shards());
-        match self.ring.shard_of(demand.bucket(), demand.key(), shards) {
+        let (key_request, shards) = (&request.key_request, self.dispatcher.shards());
+        match self
+            .ring
+            .shard_of(key_request.bucket(), key_request.key(), shards)
+        {
             Some(shard) => self.by_shard[shard.index()].push(request),
             None => self.unknown.push(request),
         }

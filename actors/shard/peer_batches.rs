@@ -10,7 +10,7 @@ use cartwheel::message::replica::{
 use cartwheel::node::NodeId;
 use cartwheel::time::WallTime;
 
-use crate::bridge::{Lane, Link};
+use crate::bridge::{Link, ShardLinks};
 use crate::failpoints::{Step, step};
 use crate::wire::{Closed, packed};
 
@@ -46,7 +46,7 @@ impl PeerBatches {
     }
 
     /// Sends everything at this time of the cluster. Returns the peers whose link is down.
-    pub fn send(&mut self, view: View, now: WallTime, links: &Lane) -> Vec<NodeId> {
+    pub fn send(&mut self, view: View, now: WallTime, links: &ShardLinks) -> Vec<NodeId> {
         self.items = 0;
         let mut unsent = Vec::new();
         for (peer, batch) in &mut self.peers {

@@ -13,7 +13,7 @@ use cartwheel::entropy::Entropy;
 use cartwheel::extension::Accepted;
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::gc::{ClockKey, Clocks, SliceClocks};
-use cartwheel::hints::HintRoom;
+use cartwheel::hints::HintQuota;
 use cartwheel::merkle::LeafLoad;
 use cartwheel::node::{NodeId, ShardId};
 use cartwheel::replica::{Action, Command, Effect, Replica, ReplicaError};
@@ -26,12 +26,12 @@ use tokio::sync::mpsc;
 
 use super::ReplicaState;
 use super::coordinator::{CoordinatorActor, RecordsLost, ReplicaRestarted};
-use super::figures::ShardFigures;
-use super::opening::Opening;
 use super::replica_replies::ReplicaReplies;
+use super::startup::ReplicaStartup;
+use super::stats::ShardStats;
 use crate::extension::Observers;
 use crate::failpoints::{Step, step};
-use crate::runtime::{Board, Completions, Runtime, Sink, Snapshot, StoreRebuild, post};
+use crate::runtime::{Completions, Runtime, SharedStats, Sink, Snapshot, StoreRebuild, post};
 use crate::wire::Outbox;
 
 /// The advice for a store whose clocks are damaged: every start would end there.
@@ -64,13 +64,13 @@ pub struct ReplicaParts {
     /// The ring, for the view that replies carry.
     pub ring: Snapshot<Ring>,
     /// The room for more hints.
-    pub hint_room: Snapshot<HintRoom>,
+    pub hint_quota: Snapshot<HintQuota>,
     /// What every owner has processed, and no fallback has.
-    pub forgettable: Snapshot<SliceClocks>,
+    pub gc_watermark: Snapshot<SliceClocks>,
     /// Whether the store is new, and may lack acknowledged writes.
     pub rebuild: Arc<StoreRebuild>,
     /// Shows the figures of the shard.
-    pub figures: Arc<Board<ShardFigures>>,
+    pub stats: Arc<SharedStats<ShardStats>>,
     pub state: Arc<ReplicaState>,
     /// Clock, entropy and store.
     pub runtime: Runtime,
@@ -92,7 +92,7 @@ pub struct ReplicaActor {
     /// Whether a continuation of large reads is scheduled.
     resuming: bool,
     /// Set until the replica has its trees: commands wait for them.
-    pub(super) opening: Option<Opening>,
+    pub(super) startup: Option<ReplicaStartup>,
     /// Open connections that have sent commands. A restart closes them: replies to some will not come.
     peers: Vec<Weak<Outbox>>,
 }
@@ -102,7 +102,7 @@ impl ReplicaActor {
     pub fn new(parts: ReplicaParts) -> Self {
         let mut entropy = parts.runtime.entropy.fork();
         let partition_bits = parts.ring.read().layout().partition_bits();
-        let opening = Opening {
+        let startup = ReplicaStartup {
             is_restart: false,
             drained: None,
             loading: None,
@@ -111,7 +111,7 @@ impl ReplicaActor {
         };
         Self {
             machine: machine(&parts, &mut *entropy),
-            opening: Some(opening),
+            startup: Some(startup),
             parts,
             entropy,
             effects: Vec::new(),
@@ -133,8 +133,8 @@ impl ReplicaActor {
         commands
             .iter()
             .for_each(|command| self.remember(&command.requester));
-        if let Some(opening) = &mut self.opening {
-            return opening.waiting.extend(commands);
+        if let Some(startup) = &mut self.startup {
+            return startup.waiting.extend(commands);
         }
         self.update();
         self.machine.prefetch(&commands);
@@ -164,15 +164,17 @@ impl ReplicaActor {
         self.machine.update_disk(disk);
         match DiskUsage::reaches(disk, DiskPressure::Low) {
             Some(_) => self.machine.update_hints(now, &Arc::default()),
-            None => self.machine.update_hints(now, &self.parts.hint_room.read()),
+            None => self
+                .machine
+                .update_hints(now, &self.parts.hint_quota.read()),
         }
-        self.parts.forgettable.update(self.machine.floor_mut());
+        self.parts.gc_watermark.update(self.machine.floor_mut());
     }
 
     /// Takes a completion while the replica starts.
     fn open(&mut self, completion: Completion) {
-        let trees = self.opening.as_mut();
-        let trees = trees.and_then(|opening| opening.complete(completion));
+        let trees = self.startup.as_mut();
+        let trees = trees.and_then(|startup| startup.complete(completion));
         let Some(trees) = trees else {
             return self.load_leaves();
         };
@@ -180,11 +182,11 @@ impl ReplicaActor {
             Ok(clocks) => self.machine.open(trees, clocks),
             Err(error) => return (self.parts.store_failed)(&error),
         }
-        if let Some(opening) = self.opening.take() {
-            if opening.is_restart {
+        if let Some(startup) = self.startup.take() {
+            if startup.is_restart {
                 self.parts.observers.replica_restarted();
             }
-            self.execute(opening.waiting);
+            self.execute(startup.waiting);
         }
     }
 
@@ -202,11 +204,11 @@ impl ReplicaActor {
     }
 
     fn load_leaves(&mut self) {
-        let Some(opening) = &mut self.opening else {
+        let Some(startup) = &mut self.startup else {
             return;
         };
         let ticket = self.machine.ticket();
-        if let Some(range) = opening.next(ticket) {
+        if let Some(range) = startup.next(ticket) {
             let store = &self.parts.runtime.store;
             store.load_range(self.parts.shard, ticket, range);
         }
@@ -280,7 +282,7 @@ impl ReplicaActor {
         if has_unwritten {
             self.parts.rebuild.note_queued();
         }
-        self.parts.figures.lock().report_replica(&self.machine);
+        self.parts.stats.lock().report_replica(&self.machine);
     }
 
     /// Continues large reads behind newly arrived commands. The coordinator and the sessions run on the
@@ -318,7 +320,7 @@ impl Actor for ReplicaActor {
     fn started(&mut self, context: &mut Self::Context) {
         self.attach(context);
         self.report();
-        let drained = self.opening.as_ref().and_then(|opening| opening.drained);
+        let drained = self.startup.as_ref().and_then(|startup| startup.drained);
         if let Some(ticket) = drained {
             // Completes after all batches queued by the shard's earlier incarnations.
             self.parts.runtime.store.submit(Submission {
@@ -347,9 +349,9 @@ impl Supervised for ReplicaActor {
             self.machine.count_on(earlier.machine.counters());
         }
         let ticket = self.machine.ticket();
-        if let Some(opening) = &mut self.opening {
-            opening.drained = Some(ticket);
-            opening.is_restart = true;
+        if let Some(startup) = &mut self.startup {
+            startup.drained = Some(ticket);
+            startup.is_restart = true;
         }
         post(&self.parts.coordinator, ReplicaRestarted);
     }
@@ -363,7 +365,7 @@ impl Handler<Completions> for ReplicaActor {
         for completion in completions {
             step(Step::ReplicaCompletions);
             let has_failed = matches!(completion, Completion::Failed { .. });
-            if self.opening.is_some() && !has_failed {
+            if self.startup.is_some() && !has_failed {
                 self.open(completion);
             } else {
                 // A ticket of an earlier incarnation is unknown here.

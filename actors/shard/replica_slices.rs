@@ -24,7 +24,7 @@ impl Handler<ReadSums> for ReplicaActor {
     type Result = Option<Vec<Option<u64>>>;
 
     fn handle(&mut self, ReadSums(nodes): ReadSums, _: &mut Self::Context) -> Self::Result {
-        if self.opening.is_some() {
+        if self.startup.is_some() {
             return None;
         }
         let sums = self.machine.sums(&nodes).into_iter();
@@ -49,7 +49,7 @@ impl Handler<ReadSlices> for ReplicaActor {
     type Result = Option<SlicesRead>;
 
     fn handle(&mut self, ReadSlices(slices): ReadSlices, _: &mut Self::Context) -> Self::Result {
-        if self.opening.is_some() {
+        if self.startup.is_some() {
             return None;
         }
         let machine = &self.machine;
@@ -92,7 +92,7 @@ impl Handler<JoinClocks> for ReplicaActor {
     type Result = ();
 
     fn handle(&mut self, joined: JoinClocks, context: &mut Context<Self>) {
-        if self.opening.is_none() {
+        if self.startup.is_none() {
             let JoinClocks { origin, mut clocks } = joined;
             // Its records may have been handed on since the comparison began.
             let ring = self.parts.ring.current();
@@ -106,14 +106,14 @@ impl Handler<JoinClocks> for ReplicaActor {
 /// Removes the marks of slices that their owner has compared since.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub struct RemoveMarks(pub Vec<DirtySlice>);
+pub struct RemoveDirtySlices(pub Vec<DirtySlice>);
 
-impl Handler<RemoveMarks> for ReplicaActor {
+impl Handler<RemoveDirtySlices> for ReplicaActor {
     type Result = ();
 
-    fn handle(&mut self, RemoveMarks(marks): RemoveMarks, context: &mut Self::Context) {
-        if self.opening.is_none() {
-            self.machine.remove_marks(&marks, &mut self.effects);
+    fn handle(&mut self, RemoveDirtySlices(marks): RemoveDirtySlices, context: &mut Self::Context) {
+        if self.startup.is_none() {
+            self.machine.remove_dirty_slices(&marks, &mut self.effects);
             self.flush_soon(context);
         }
     }

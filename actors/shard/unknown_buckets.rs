@@ -44,7 +44,7 @@ impl UnknownBuckets {
         coordinators: &[Addr<CoordinatorActor>],
         request: ClientRequest<ReplyTo>,
     ) {
-        let len = UNKNOWN_BUCKET_REQUEST_LEN + request.demand.len();
+        let len = UNKNOWN_BUCKET_REQUEST_LEN + request.key_request.len();
         let len = u32::try_from(len).unwrap_or(u32::MAX);
         let Ok(held) = Arc::clone(&self.free).try_acquire_many_owned(len) else {
             return request.client.reply(Err(RequestError::overloaded()));
@@ -63,15 +63,19 @@ impl UnknownBuckets {
     /// The ring after the others were asked, within the deadline of the request.
     async fn ask(&self, request: &ClientRequest<ReplyTo>) -> Result<Arc<Ring>, RequestError> {
         let wait = request.deadline.since(self.clock.now());
-        let asked = tokio::time::timeout(wait, self.buckets.ring_of(request.demand.bucket()));
+        let asked = tokio::time::timeout(wait, self.buckets.ring_of(request.key_request.bucket()));
         let asked = asked.await;
         asked.unwrap_or_else(|_| Err(RequestError::no_reply_within(wait)))
     }
 }
 
 fn send(coordinators: &[Addr<CoordinatorActor>], ring: &Ring, request: ClientRequest<ReplyTo>) {
-    let (demand, shards) = (&request.demand, u16::try_from(coordinators.len()));
-    let shard = ring.shard_of(demand.bucket(), demand.key(), shards.unwrap_or(u16::MAX));
+    let (key_request, shards) = (&request.key_request, u16::try_from(coordinators.len()));
+    let shard = ring.shard_of(
+        key_request.bucket(),
+        key_request.key(),
+        shards.unwrap_or(u16::MAX),
+    );
     // Any shard refuses one for a bucket that does not exist.
     let coordinator = &coordinators[shard.unwrap_or(ShardId(0)).index()];
     post(coordinator, Requests(vec![request]));
@@ -84,7 +88,7 @@ mod tests {
     use actix::{Actor, Context, Handler, ResponseFuture, System};
     use bytes::Bytes;
     use cartwheel::bucket::Bucket;
-    use cartwheel::coordination::Demand;
+    use cartwheel::coordination::KeyRequest;
     use cartwheel::layout::Layout;
     use cartwheel::message::client::{ClientReply, Get, QuorumOptions};
     use cartwheel::node::NodeId;
@@ -135,7 +139,7 @@ mod tests {
         };
         let request = ClientRequest {
             client: ReplyTo::local(NodeId(1), sender, credit),
-            demand: Demand::Get(get),
+            key_request: KeyRequest::Get(get),
             deadline: unknown.clock.now().after(wait),
             repeated: false,
             forwarded_by: None,

@@ -20,14 +20,14 @@ use actix::{Actor, Addr, Context, Supervised};
 use cartwheel::util::{RestartBudget, RestartRule};
 
 use crate::failpoints::{Failpoint, Failpoints};
-use crate::runtime::{Board, Clock, Mailbox};
+use crate::runtime::{Clock, Mailbox, SharedStats};
 
 /// State shared by the supervisors of a node.
 pub struct Supervision {
     budget: RestartRule,
     clock: Arc<dyn Clock>,
     /// Restarts by the name of the actor.
-    restarts: Board<BTreeMap<&'static str, u64>>,
+    restarts: SharedStats<BTreeMap<&'static str, u64>>,
     failpoints: Failpoints,
     /// Called with the name of an actor whose budget is spent.
     exhausted: Box<dyn Fn(&'static str) + Send + Sync>,
@@ -44,7 +44,7 @@ impl Supervision {
         Arc::new(Self {
             budget,
             clock,
-            restarts: Board::default(),
+            restarts: SharedStats::default(),
             failpoints: Failpoints::default(),
             exhausted: Box::new(exhausted),
         })

@@ -21,11 +21,11 @@ use super::outbox::Outbox;
 #[derive(Debug)]
 pub struct ReplyTo {
     node: NodeId,
-    target: Option<Target>,
+    target: Option<Destination>,
 }
 
 #[derive(Debug)]
-enum Target {
+enum Destination {
     Client {
         outbox: Arc<Outbox>,
         kind: Kind,
@@ -51,7 +51,7 @@ enum Target {
 impl ReplyTo {
     /// Replies to a request on a client's connection, which holds `bytes` of its credits.
     pub fn client(node: NodeId, outbox: Arc<Outbox>, kind: Kind, call: u64, bytes: usize) -> Self {
-        let target = Some(Target::Client {
+        let target = Some(Destination::Client {
             outbox,
             kind,
             call,
@@ -62,13 +62,13 @@ impl ReplyTo {
 
     /// Replies to one item of a client's batch.
     pub fn batch_slot(node: NodeId, batch: Arc<BatchReply>, slot: usize) -> Self {
-        let target = Some(Target::BatchSlot { batch, slot });
+        let target = Some(Destination::BatchSlot { batch, slot });
         Self { node, target }
     }
 
     /// Replies to a request that another node has forwarded.
     pub fn peer(node: NodeId, outbox: Arc<Outbox>, kind: Kind, operation: OperationId) -> Self {
-        let target = Some(Target::Peer {
+        let target = Some(Destination::Peer {
             outbox,
             kind,
             operation,
@@ -82,18 +82,18 @@ impl ReplyTo {
         sender: oneshot::Sender<Result<ClientReply, RequestError>>,
         credit: OwnedSemaphorePermit,
     ) -> Self {
-        let target = Some(Target::Local { sender, credit });
+        let target = Some(Destination::Local { sender, credit });
         Self { node, target }
     }
 
     /// Whether the request is a batch of reads.
     pub(super) fn is_read_batch(&self) -> bool {
-        matches!(&self.target, Some(Target::Client { kind, .. }) if *kind == GetBatch::KIND)
+        matches!(&self.target, Some(Destination::Client { kind, .. }) if *kind == GetBatch::KIND)
     }
 
     /// Whether the client has too many unread bytes for a large reply.
     pub(super) fn is_full(&self) -> bool {
-        matches!(&self.target, Some(Target::Client { outbox, .. }) if outbox.is_full())
+        matches!(&self.target, Some(Destination::Client { outbox, .. }) if outbox.is_full())
     }
 
     /// Sends the reply.
@@ -110,7 +110,7 @@ impl ReplyTo {
         outcome: Result<ClientReply, RequestError>,
     ) {
         match self.target.take() {
-            Some(Target::Peer {
+            Some(Destination::Peer {
                 outbox,
                 kind,
                 operation,
@@ -132,7 +132,7 @@ impl Drop for ReplyTo {
     }
 }
 
-impl Target {
+impl Destination {
     fn reply(self, outcome: Result<ClientReply, RequestError>) {
         match self {
             Self::Client {

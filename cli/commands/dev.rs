@@ -261,7 +261,7 @@ async fn reads(client: &Client, started: &[NodeId]) {
     let may_refuse = |repair: RepairDescription| {
         // No mark comes while a member is missing that was never up.
         let all_run = repair.peers.iter().all(|of| started.contains(&of.peer));
-        repair.missing_slices > 0 || repair.is_new && all_run
+        repair.missing_slices > 0 || repair.is_rebuilding && all_run
     };
     while client.repair().await.map_or(true, may_refuse) {
         sleep(START_POLL).await;

@@ -5,7 +5,7 @@ mod equality;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use cartwheel::message::client::{PeerComparisons, RepairDescription};
+use cartwheel::message::client::{PeerRepair, RepairDescription};
 use cartwheel::node::NodeId;
 use clap::{Args, ValueEnum};
 use equality::{Equality, ago};
@@ -132,7 +132,7 @@ impl Report {
         self.members.iter().flat_map(|member| {
             let node = member.node;
             let peers = member.reply.iter().flat_map(|repair| &repair.peers);
-            let failed = peers.filter_map(move |PeerComparisons { peer, error, .. }| {
+            let failed = peers.filter_map(move |PeerRepair { peer, error, .. }| {
                 Some((
                     (node, *peer),
                     format!("{node} with {peer}: {}", error.as_ref()?),
@@ -169,12 +169,12 @@ fn as_text(members: &[Member]) -> String {
 }
 
 fn is_complete(member: &Member) -> bool {
-    let complete = |peer: &PeerComparisons| peer.complete_ms.is_some() && peer.error.is_none();
+    let complete = |peer: &PeerRepair| peer.complete_ms.is_some() && peer.error.is_none();
     let repair = member.reply.as_ref();
     repair.is_some_and(|repair| !repair.is_paused && repair.peers.iter().all(complete))
 }
 
-fn cells(node: NodeId, comparisons: &PeerComparisons) -> [String; HEADINGS.len()] {
+fn cells(node: NodeId, comparisons: &PeerRepair) -> [String; HEADINGS.len()] {
     let complete = comparisons.complete_ms;
     let error = comparisons.error.as_deref();
     [
@@ -219,7 +219,7 @@ mod tests {
 
     #[test]
     fn the_report_names_ages_errors_and_pauses() {
-        let peer = |peer, complete_ms, error: Option<&str>| PeerComparisons {
+        let peer = |peer, complete_ms, error: Option<&str>| PeerRepair {
             peer: NodeId(peer),
             complete_ms,
             received: 7,
@@ -229,7 +229,7 @@ mod tests {
         let repair = RepairDescription {
             node: NodeId(1),
             is_paused: true,
-            is_new: true,
+            is_rebuilding: true,
             missing_slices: 12,
             slices: Vec::new(),
             unreadable: vec![17],
@@ -247,7 +247,7 @@ mod tests {
         };
         let healthy = RepairDescription {
             is_paused: false,
-            is_new: false,
+            is_rebuilding: false,
             missing_slices: 0,
             peers: vec![peer(2, Some(3000), None)],
             ..repair.clone()

@@ -88,16 +88,16 @@ pub const METRICS: [Metric; 25] = [
         samples: |node| one(node.replicas.lost),
     },
     Metric {
-        name: "dropped_ghosts",
+        name: "dropped_dedup_ids",
         help: "Replaced writes that were forgotten for newer ones: a late retry of one brings its value back.",
         kind: MetricType::Counter,
-        samples: |node| one(node.replicas.ghosts_dropped),
+        samples: |node| one(node.replicas.dedup_ids_dropped),
     },
     Metric {
-        name: "forgotten_deletes",
+        name: "purged_tombstones",
         help: "Records of deleted keys that were removed: every owner had processed the delete.",
         kind: MetricType::Counter,
-        samples: |node| one(node.replicas.forgotten),
+        samples: |node| one(node.replicas.purged),
     },
     Metric {
         name: "settled_records",
@@ -127,13 +127,13 @@ pub const METRICS: [Metric; 25] = [
         name: "ghosts",
         help: "Ids of replaced writes that are kept against late retries, at the last pass of the scrub.",
         kind: MetricType::Gauge,
-        samples: |node| scrubbed(node, |pass| pass.ghosts),
+        samples: |node| scrubbed(node, |pass| pass.dedup_ids),
     },
     Metric {
-        name: "ghosts_bytes",
+        name: "dedup_ids_bytes",
         help: "Bytes of the ids of replaced writes, at the last pass of the scrub.",
         kind: MetricType::Gauge,
-        samples: |node| scrubbed(node, |pass| pass.ghost_bytes),
+        samples: |node| scrubbed(node, |pass| pass.dedup_id_bytes),
     },
     Metric {
         name: "origins",

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cartwheel_wire::entropy::Entropy;
 use cartwheel_wire::limits::CLIENT_NAME_LEN_MAX;
-use cartwheel_wire::message::hello::{Hello, PROTOCOL_VERSIONS, Speaker};
+use cartwheel_wire::message::hello::{Hello, PROTOCOL_VERSIONS, PeerKind};
 use cartwheel_wire::node::ClusterId;
 
 use crate::client::Client;
@@ -189,7 +189,7 @@ fn hello(mut name: String, cluster: Option<ClusterId>) -> Hello {
     Hello {
         versions: PROTOCOL_VERSIONS,
         cluster: cluster.map(|cluster| cluster.0.to_be_bytes().to_vec()),
-        speaker: Speaker::Client(name),
+        peer_kind: PeerKind::Client(name),
         credentials: Vec::new(),
     }
 }

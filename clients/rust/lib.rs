@@ -116,9 +116,8 @@ pub use cartwheel_wire::message::Message;
 pub use cartwheel_wire::message::client::{
     CountersDescription, ErrorKind, Explain, ExplainEvent, ExplainStep, HintsDescription,
     HintsForOwner, JobChange, JobDescription, JobKind, JobState, JobsDescription, Located,
-    MemberDescription, PeerComparisons, PeerStatus, RepairDescription, RequestError,
-    RingDescription, ShardStatus, SliceProof, StatusDescription, TombstoneDescription,
-    TombstoneWait,
+    MemberDescription, PeerRepair, PeerStatus, RepairDescription, RequestError, RingDescription,
+    ShardStatus, SliceProof, StatusDescription, TombstoneDescription, TombstoneWait,
 };
 pub use cartwheel_wire::node::{ClusterId, NodeId, StoreId};
 pub use cartwheel_wire::quorum::QuorumKind;

@@ -73,7 +73,7 @@ impl Put {
     /// All attempts are one write: the value never becomes a sibling of itself, and replacing or
     /// deleting the result of one attempt does so for all. A later attempt then changes nothing.
     ///
-    /// Repeat a write within a minute of its first attempt: a third of the nodes' `repair.write_life_ms`. A later attempt,
+    /// Repeat a write within a minute of its first attempt: a third of the nodes' `repair.max_write_age_ms`. A later attempt,
     /// or one after its value was replaced and 8 further writes, may be a new write: its value becomes a sibling of the
     /// newer ones, like any conflict.
     ///

@@ -23,7 +23,7 @@ const GOSSIP_MS: u32 = 100;
 
 /// The longest life of a write there: clients send one again for five seconds, and so long may its coordinator
 /// linger. Deleted keys are forgotten after it.
-const WRITE_LIFE_MS: u32 = 10_000;
+const MAX_WRITE_AGE_MS: u32 = 10_000;
 
 /// The rest of the clients there, after which they go on with keys whose records are forgotten.
 const REST: Duration = secs(30);
@@ -223,8 +223,8 @@ impl Kind {
                     config.gossip.round_ms = GOSSIP_MS;
                 }
                 if forgets {
-                    config.repair.compare_round_ms = COMPARE_MS;
-                    config.repair.write_life_ms = WRITE_LIFE_MS;
+                    config.repair.interval_ms = COMPARE_MS;
+                    config.repair.max_write_age_ms = MAX_WRITE_AGE_MS;
                 }
             })
             .step(step(seed))

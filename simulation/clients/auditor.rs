@@ -177,8 +177,8 @@ impl Auditor {
     async fn nothing_lingers(&self, client: &RecordedClient, node: u64) {
         self.cluster.sleep(REPORTING).await;
         if let Ok(counters) = client.unrecorded().counters().await {
-            let forgotten = counters.replicas.forgotten;
-            self.count("a deleted key that was forgotten", forgotten);
+            let purged = counters.replicas.purged;
+            self.count("a deleted key that was forgotten", purged);
             let settled = counters.replicas.settled;
             self.count("a record that lost old counters", settled);
         }
@@ -215,7 +215,7 @@ fn of_all_owners(client: &RecordedClient, key: &BucketKey, nodes: u64) -> Option
 pub async fn heal_always(auditor: Auditor) -> ClientResult {
     let nodes = auditor.cluster.nodes;
     let healer = auditor.cluster.observer(1..=nodes).await;
-    while !auditor.cluster.progress.is_settled() {
+    while !auditor.cluster.progress.is_purgeable() {
         for key in auditor.keys() {
             if let Some(get) = of_all_owners(&healer, &key, nodes) {
                 // Whether it could be read is not its concern.

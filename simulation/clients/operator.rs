@@ -116,8 +116,8 @@ pub async fn settled(cluster: &Cluster) {
             let described = client.unrecorded().cluster().await;
             views.push(described.ok().map(|cluster| cluster.view));
         }
-        let is_settled = views[0].is_some_and(|view| view.phase == Phase::Settled);
-        if is_settled && views.iter().all(|view| *view == views[0]) {
+        let is_purgeable = views[0].is_some_and(|view| view.phase == Phase::Stable);
+        if is_purgeable && views.iter().all(|view| *view == views[0]) {
             return;
         }
         cluster.sleep(LOOK_EVERY).await;

@@ -3,10 +3,10 @@
 mod addresses;
 mod clock;
 mod given_up;
-mod haunting;
 mod machine;
 mod member_lists;
 mod node;
+mod panic_injection;
 mod placement;
 mod processor;
 

@@ -18,9 +18,9 @@ use toml::Table;
 use super::addresses::{Addresses, CLIENT_PORT};
 use super::clock::SimulatedClock;
 use super::given_up::GivenUp;
-use super::haunting::haunt;
 use super::machine::Machine;
 use super::member_lists::MemberLists;
+use super::panic_injection::inject_panics;
 use crate::dice::{Dice, seed_of};
 use crate::disk::{Disk, commit};
 use crate::history::SharedHistory;
@@ -144,7 +144,7 @@ async fn run(around: Habitat) -> turmoil::Result {
     let cache = CACHE_BYTES_MAX * dice.below(2);
     let options = options(&around, seed_of(around.seed, &life), cache)?;
     let started = match start(options).await {
-        Err(StartError::DeclaredLost(reason)) => {
+        Err(StartError::ForceRemoved(reason)) => {
             around.given_up.add(around.node, &reason);
             return std::future::pending().await;
         }
@@ -152,7 +152,7 @@ async fn run(around: Habitat) -> turmoil::Result {
     };
     around.members.add(around.node, started.members.clone());
     around.trace.note(now(), &format!("{life} serves"));
-    haunt(&started, &life, &around).await
+    inject_panics(&started, &life, &around).await
 }
 
 fn options(around: &Habitat, seed: u64, record_cache_bytes: u64) -> turmoil::Result<NodeOptions> {

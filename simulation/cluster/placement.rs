@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
-use cartwheel::layout::{Layout, LayoutState, Member};
+use cartwheel::layout::{Layout, LayoutMember, LayoutState};
 use cartwheel::node::NodeId;
 use cartwheel::ring::{Ring, Target};
 use cartwheel::store::StoredKey;
@@ -20,7 +20,7 @@ pub struct Placement {
 impl Placement {
     /// The ring of so many nodes, and of 2 to the power of so many partitions; it knows no bucket.
     pub fn new(nodes: u64, partition_bits: u8) -> Self {
-        let member = |node| Member {
+        let member = |node| LayoutMember {
             node: NodeId(node),
             client: String::new(),
             bridge: String::new(),

@@ -4,7 +4,7 @@ use cartwheel::gc::ClockKey;
 use cartwheel::key::PartitionId;
 use cartwheel::merkle::Recount;
 use cartwheel::store::{Family, StoreError};
-use cartwheel::transfer::StoreMark;
+use cartwheel::transfer::StoreState;
 use cartwheel_memory_store::Image;
 
 /// The store with the records of an earlier image, as `serve --accept-lost-writes` opens it.
@@ -26,7 +26,7 @@ pub fn opened_without_logs(
     }
     let keys = entries(Family::Meta).map(|(key, _)| key);
     let clocks = keys.filter(|key| ClockKey::parse(key).is_some());
-    let mark = entries(Family::Meta).find(|(key, _)| key == StoreMark::KEY);
+    let mark = entries(Family::Meta).find(|(key, _)| key == StoreState::KEY);
     let batch = recount.after_lost_writes(clocks, mark.as_ref().map(|(_, mark)| mark));
     image.apply(&batch);
     Ok(image)

@@ -15,7 +15,7 @@ use cartwheel::gc::Clocks;
 use cartwheel::layout::LayoutState;
 use cartwheel::message::DecodeError;
 use cartwheel::store::{Family, HintKey, StoreError, StoreOperation, StoredKey};
-use cartwheel::transfer::StoreMark;
+use cartwheel::transfer::StoreState;
 use cartwheel::version::{Dot, Record, Value, Version};
 use copies::Copies;
 use slow_store::SlowStore;
@@ -154,9 +154,9 @@ impl Disk {
     }
 
     /// The mark of the store, as its node would find it.
-    pub fn mark(&self) -> StoreMark {
-        let mark = self.store.memory().written(Family::Meta, StoreMark::KEY);
-        let mark = mark.and_then(|mark| StoreMark::parse(&mark).ok());
+    pub fn mark(&self) -> StoreState {
+        let mark = self.store.memory().written(Family::Meta, StoreState::KEY);
+        let mark = mark.and_then(|mark| StoreState::parse(&mark).ok());
         mark.unwrap_or_default()
     }
 

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel::version::{Dot, History, Record};
 
-use super::Saboteur;
+use super::FaultInjector;
 use crate::cluster::name;
 use crate::history::BucketKey;
 
@@ -40,7 +40,7 @@ impl OfKey {
     }
 }
 
-impl Saboteur {
+impl FaultInjector {
     /// Fails the run if a clock of a node covers a live value that its store lacks.
     pub(super) fn check_clocks(&self, node: u64) {
         let Ok(clocks) = self.disk(node).clocks() else {

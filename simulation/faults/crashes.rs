@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use turmoil::Sim;
 
-use super::{Fault, Saboteur, disk};
+use super::{Fault, FaultInjector, disk};
 use crate::cluster::name;
 use crate::network::{Outage, Wires};
 
@@ -13,12 +13,12 @@ use crate::network::{Outage, Wires};
 const STORE_FAILED: &str = "the store failed to ";
 
 /// What a node says that ends because the others have gone on without it.
-const DECLARED_LOST: &str = "was declared lost";
+const FORCE_REMOVED: &str = "was declared lost";
 
 /// How long a node that gave up stays down, at most, in milliseconds.
 const DOWN_MS_MAX: u64 = 1_000;
 
-impl Saboteur {
+impl FaultInjector {
     /// The machine of a node loses power.
     pub(super) fn crash(&mut self, sim: &mut Sim<'_>, node: u64) {
         self.wires.outages().begin(&name(node), Outage::Power);
@@ -50,7 +50,7 @@ impl Saboteur {
     pub(super) fn give_up(&mut self, sim: &mut Sim<'_>, node: u64, reason: &str) {
         self.trace
             .note(sim.elapsed(), &format!("{} gave up: {reason}", name(node)));
-        if reason.contains(DECLARED_LOST) {
+        if reason.contains(FORCE_REMOVED) {
             if !self.may_lose.contains(&node) {
                 let failure = format!("{} must not be lost: {reason}", name(node));
                 self.trace.fail(failure);
@@ -110,8 +110,8 @@ impl Saboteur {
     fn lose_unsynced(&mut self, sim: &Sim<'_>, node: u64) {
         let disk = Rc::clone(self.disk(node));
         let (mut kept, mut unsynced) = (0, 0);
-        self.losing(node, sim.elapsed(), |saboteur| {
-            (kept, unsynced) = disk.lose_power(&mut saboteur.dice);
+        self.losing(node, sim.elapsed(), |fault_injector| {
+            (kept, unsynced) = disk.lose_power(&mut fault_injector.dice);
         });
         let what = format!("{} kept {kept} of {unsynced} unsynced batches", name(node));
         self.trace.note(sim.elapsed(), &what);

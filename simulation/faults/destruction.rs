@@ -6,11 +6,11 @@ use cartwheel::node::NodeId;
 use cartwheel::store::Family;
 use turmoil::Sim;
 
-use super::{KeyChoice, Saboteur};
+use super::{FaultInjector, KeyChoice};
 use crate::disk::values;
 use crate::history::BucketKey;
 
-impl Saboteur {
+impl FaultInjector {
     pub(super) fn wipe(&mut self, sim: &mut Sim<'_>, node: u64) {
         self.crash(sim, node);
         if self.ledger.allows_all(node) {
@@ -21,8 +21,8 @@ impl Saboteur {
             }
             let held = self.ledger.held_by(node);
             held.iter().for_each(|key| self.ledger.damage(node, key));
-            self.losing(node, sim.elapsed(), |saboteur| {
-                saboteur.disk(node).store.memory().wipe();
+            self.losing(node, sim.elapsed(), |fault_injector| {
+                fault_injector.disk(node).store.memory().wipe();
             });
             self.history.borrow_mut().happened("a store that was wiped");
         }
@@ -36,9 +36,9 @@ impl Saboteur {
         let held = self.ledger.held_by(node);
         held.iter().for_each(|key| self.ledger.damage(node, key));
         let partition_bits = self.ledger.placement().partition_bits();
-        self.losing(node, sim.elapsed(), |saboteur| {
-            if let Err(error) = saboteur.disk(node).lose_logs(partition_bits) {
-                saboteur
+        self.losing(node, sim.elapsed(), |fault_injector| {
+            if let Err(error) = fault_injector.disk(node).lose_logs(partition_bits) {
+                fault_injector
                     .trace
                     .fail(format!("node {node} can't recount its leaves: {error}"));
             }
@@ -50,8 +50,8 @@ impl Saboteur {
         let mut changed = false;
         let held = self.ledger.held_by(node);
         if self.ledger.allows_all(node) {
-            self.losing(node, sim.elapsed(), |saboteur| {
-                changed = saboteur.disk(node).change_places();
+            self.losing(node, sim.elapsed(), |fault_injector| {
+                changed = fault_injector.disk(node).change_places();
             });
         }
         if changed {

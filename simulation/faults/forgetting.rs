@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use cartwheel::version::{Dot, Record};
 
-use super::{Saboteur, disk};
+use super::{FaultInjector, disk};
 use crate::disk::is_whole;
-use crate::history::{BucketKey, Forgotten, Knowledge};
+use crate::history::{BucketKey, Knowledge, Purged};
 
 /// What an owner knows of a key.
 struct Known {
@@ -24,20 +24,20 @@ impl Known {
     }
 }
 
-impl Saboteur {
+impl FaultInjector {
     /// Lets a node lose something, and notes what it has forgotten by it.
     pub(super) fn losing(&mut self, node: u64, now: Duration, lose: impl FnOnce(&mut Self)) {
         self.note_versions(now);
         let before = self.all_known(node);
         lose(self);
-        let mut forgotten = Vec::new();
+        let mut purged = Vec::new();
         for (key, before) in before {
             let after = self.known(node, &key);
             let history = self.history.borrow();
             for (value, dots) in history.buffered.get(&key).into_iter().flatten() {
                 for what in [Knowledge::Value, Knowledge::Replacement] {
                     if before.knows(what, dots) && !after.knows(what, dots) {
-                        forgotten.push(Forgotten {
+                        purged.push(Purged {
                             key: key.clone(),
                             value: value.clone(),
                             owner: node,
@@ -50,10 +50,10 @@ impl Saboteur {
             }
         }
         let mut history = self.history.borrow_mut();
-        if !forgotten.is_empty() {
+        if !purged.is_empty() {
             history.happened("an owner that forgot what it had not synced");
         }
-        history.forgotten.extend(forgotten);
+        history.purged.extend(purged);
     }
 
     /// Notes what owners know again.
@@ -61,7 +61,7 @@ impl Saboteur {
         let mut known: BTreeMap<(u64, BucketKey), Known> = BTreeMap::new();
         let mut again = Vec::new();
         let history = self.history.borrow();
-        for (at, one) in history.forgotten.iter().enumerate() {
+        for (at, one) in history.purged.iter().enumerate() {
             if one.until.is_some() {
                 continue;
             }
@@ -73,10 +73,10 @@ impl Saboteur {
             again.extend(dots.filter(|dots| known.knows(one.what, dots)).map(|_| at));
         }
         drop(history);
-        let forgotten = &mut self.history.borrow_mut().forgotten;
+        let purged = &mut self.history.borrow_mut().purged;
         again
             .into_iter()
-            .for_each(|at| forgotten[at].until = Some(now));
+            .for_each(|at| purged[at].until = Some(now));
     }
 
     fn all_known(&self, node: u64) -> BTreeMap<BucketKey, Known> {

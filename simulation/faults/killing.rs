@@ -2,10 +2,10 @@
 
 use turmoil::Sim;
 
-use super::Saboteur;
+use super::FaultInjector;
 use crate::clients::end_the_rest;
 
-impl Saboteur {
+impl FaultInjector {
     /// What it had under way is given up in the moment in which its process ends.
     pub(super) fn kill_client(&mut self, sim: &mut Sim<'_>, client: &String) {
         match self.killers.get(client) {

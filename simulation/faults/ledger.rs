@@ -13,7 +13,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel::layout::{Epoch, LayoutState, Turn};
+use cartwheel::layout::{Epoch, LayoutState, Revision};
 
 use crate::cluster::Placement;
 use crate::disk::Disk;
@@ -27,7 +27,7 @@ pub struct Ledger {
     /// The layout on each disk at the last look.
     saved: Vec<Option<Bytes>>,
     /// The layouts that nodes have followed, by lineage and turn.
-    epochs: BTreeMap<(u64, Turn), Epoch>,
+    epochs: BTreeMap<(u64, Revision), Epoch>,
     /// By key: the node that is damaged, and where the history says so, if it does.
     open: BTreeMap<BucketKey, (u64, Option<usize>)>,
 }
@@ -61,7 +61,7 @@ impl Ledger {
         self.placement.learn(&self.history.borrow().buckets);
         let epochs = layouts.into_iter().map(|layout| layout.epoch);
         let mut epochs = epochs.filter(|epoch| {
-            let known = self.epochs.entry((epoch.lineage.id(), epoch.turn()));
+            let known = self.epochs.entry((epoch.lineage.id(), epoch.revision()));
             known.or_insert_with(|| epoch.clone()) != epoch
         });
         epochs.next().map(|epoch| epoch.number)

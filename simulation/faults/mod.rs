@@ -7,6 +7,7 @@ mod clock_check;
 mod crashes;
 mod destruction;
 mod draw;
+mod fault_injector;
 mod forgetting;
 mod key_choice;
 mod killing;
@@ -15,7 +16,6 @@ mod ledger;
 mod machine;
 mod mix;
 mod plan;
-mod saboteur;
 mod shapes;
 mod submitted;
 mod twin;
@@ -24,16 +24,16 @@ use std::time::Duration;
 
 use cartwheel::store::StoreOperation;
 
+use crate::cluster::name;
+
 pub(crate) use clock_check::Replacements;
+pub(crate) use fault_injector::FaultInjector;
 pub use key_choice::KeyChoice;
 pub use kinds::FaultKind;
 pub(crate) use ledger::{Ledger, disk};
 pub use machine::MachineFault;
 pub use mix::Mix;
 pub(crate) use plan::plan;
-pub(crate) use saboteur::Saboteur;
-
-use crate::cluster::name;
 
 /// Two hosts, by name.
 pub type Pair = (String, String);

@@ -5,11 +5,11 @@ use std::time::Duration;
 use cartwheel::store::StoredKey;
 use cartwheel::version::{ConflictRule, Record};
 
-use super::Saboteur;
-use super::saboteur::LOOK_EVERY;
+use super::FaultInjector;
+use super::fault_injector::LOOK_EVERY;
 use crate::disk::{Submitted, name_of_version};
 
-impl Saboteur {
+impl FaultInjector {
     /// Notes the versions of all records that were given to a store since the last time, and the ids
     /// that those records remember no longer.
     pub fn note_versions(&mut self, now: Duration) {

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use turmoil::Sim;
 
-use super::Saboteur;
+use super::FaultInjector;
 use super::crashes::end_process;
 use crate::cluster::{GivenUp, Habitat, live, twin_name};
 use crate::dice::Dice;
@@ -21,7 +21,7 @@ pub struct Twin {
     ended: bool,
 }
 
-impl Saboteur {
+impl FaultInjector {
     /// Once a run for each node: a host stays for as long as its run, and each costs at every step.
     pub(super) fn open_twice(&mut self, sim: &mut Sim<'_>, node: u64) {
         if self.twins.iter().any(|twin| twin.node == node) {

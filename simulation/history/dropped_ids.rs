@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use cartwheel::limits::GHOSTS_MAX;
+use cartwheel::limits::DEDUP_IDS_MAX;
 use cartwheel::version::{Dot, Record, RequestId};
 
 /// One attempt at a put.
@@ -48,7 +48,7 @@ impl DroppedIds {
         let retried = record.versions().iter().filter(|version| version.repeated);
         self.retried
             .extend(retried.map(|version| (owner, version.request)));
-        if record.ghosts().len() < GHOSTS_MAX {
+        if record.dedup_ids().len() < DEDUP_IDS_MAX {
             return;
         }
         let (compared, kept) = self.kept.entry(owner).or_default();
@@ -59,7 +59,7 @@ impl DroppedIds {
             let is_live = record.dots().any(|dot| dot == attempt.dot);
             let is_gone = record.history().contains(attempt.dot) && !is_live;
             let is_retried = self.retried.contains(&(owner, attempt.request));
-            is_gone && !is_retried && !record.ghosts().contains(attempt.request)
+            is_gone && !is_retried && !record.dedup_ids().contains(attempt.request)
         };
         for attempt in kept.extract_if(.., |attempt| is_dropped(attempt)) {
             let owners = self.dropped.entry(attempt.value).or_default();

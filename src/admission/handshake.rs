@@ -7,20 +7,20 @@ use crate::limits::CLIENT_NAME_LEN_MAX;
 use crate::membership::MemberList;
 use crate::message::client::RequestError;
 use crate::message::frame::{Flags, Frame};
-use crate::message::hello::{Hello, PROTOCOL_VERSIONS, Speaker};
+use crate::message::hello::{Hello, PROTOCOL_VERSIONS, PeerKind};
 use crate::message::{Message, decode};
 use crate::node::{ClusterId, NodeId};
 
 /// One of a node's two listeners.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Door {
+pub enum ListenerKind {
     /// For clients.
     Client,
     /// For nodes.
     Bridge,
 }
 
-impl Door {
+impl ListenerKind {
     /// The name of its setting in the section `listen`.
     pub fn name(self) -> &'static str {
         match self {
@@ -55,7 +55,11 @@ pub fn is_shut_out(node: NodeId, layout: &Layout, members: &MemberList) -> bool 
 
 impl HandshakeCheck<'_> {
     /// Returns the sender of a valid `Hello` and the protocol version, or the error that refuses it.
-    pub fn check(&self, first: &Frame, door: Door) -> Result<(Speaker, u16), RequestError> {
+    pub fn check(
+        &self,
+        first: &Frame,
+        listener_kind: ListenerKind,
+    ) -> Result<(PeerKind, u16), RequestError> {
         if first.kind != Hello::KIND || first.flags != Flags::REQUEST {
             return Err(RequestError::HelloExpected);
         }
@@ -70,15 +74,15 @@ impl HandshakeCheck<'_> {
             .ok_or(RequestError::UnsupportedVersion { offered, supported })?;
         check_lengths(&hello)?;
         self.check_cluster(hello.cluster.as_deref())?;
-        match (&hello.speaker, door) {
-            (Speaker::Client(_), Door::Client) => Ok((hello.speaker, version)),
-            (Speaker::Node { node, settings, .. }, Door::Bridge) => {
+        match (&hello.peer_kind, listener_kind) {
+            (PeerKind::Client(_), ListenerKind::Client) => Ok((hello.peer_kind, version)),
+            (PeerKind::Node { node, settings, .. }, ListenerKind::Bridge) => {
                 self.check_named(hello.cluster.as_deref())?;
                 self.settings.check(settings)?;
                 self.check_node(*node)?;
-                Ok((hello.speaker, version))
+                Ok((hello.peer_kind, version))
             }
-            _ => Err(self.wrong_door(door)),
+            _ => Err(self.wrong_listener(listener_kind)),
         }
     }
 
@@ -110,7 +114,7 @@ impl HandshakeCheck<'_> {
             return Err(self.refuses(format!("{peer} is its own id")));
         }
         if is_shut_out(peer, self.layout, self.members) {
-            return Err(RequestError::DeclaredLost {
+            return Err(RequestError::ForceRemoved {
                 node: peer,
                 by: self.node,
                 lineage: self.layout.lineage().ids(),
@@ -120,13 +124,17 @@ impl HandshakeCheck<'_> {
     }
 
     /// The error at the wrong listener, with the address of the right one.
-    fn wrong_door(&self, door: Door) -> RequestError {
+    fn wrong_listener(&self, listener_kind: ListenerKind) -> RequestError {
         let own = self.members.get(self.node);
         let own = own.and_then(|own| own.published.as_ref());
         let addresses = own.map_or(("", ""), |own| (&own.profile.client, &own.profile.bridge));
-        self.refuses(match (door, addresses) {
-            (Door::Bridge, (client, _)) => format!("this port is for nodes, clients use {client}"),
-            (Door::Client, (_, bridge)) => format!("this port is for clients, nodes use {bridge}"),
+        self.refuses(match (listener_kind, addresses) {
+            (ListenerKind::Bridge, (client, _)) => {
+                format!("this port is for nodes, clients use {client}")
+            }
+            (ListenerKind::Client, (_, bridge)) => {
+                format!("this port is for clients, nodes use {bridge}")
+            }
         })
     }
 
@@ -152,8 +160,8 @@ fn check_lengths(hello: &Hello) -> Result<(), RequestError> {
             "the cluster id has {len} bytes, expected {CLUSTER_LEN}"
         )));
     }
-    match &hello.speaker {
-        Speaker::Client(name) if name.len() > CLIENT_NAME_LEN_MAX => {
+    match &hello.peer_kind {
+        PeerKind::Client(name) if name.len() > CLIENT_NAME_LEN_MAX => {
             let len = name.len();
             Err(malformed(format!(
                 "a client name of {len} bytes exceeds the limit of {CLIENT_NAME_LEN_MAX}"
@@ -172,11 +180,11 @@ mod tests {
 
     use super::*;
     use crate::fixed_settings::SettingConflict;
-    use crate::layout::{Epoch, LayoutState, Lineage, Member, Phase};
+    use crate::layout::{Epoch, LayoutMember, LayoutState, Lineage, Phase};
     use crate::membership::{self, Life, MemberState, Profile, ProfileVersion, PublishedProfile};
     use crate::message::client::Status;
     use crate::message::encode;
-    use crate::message::hello::StoreState;
+    use crate::message::hello::RebuildState;
     use crate::node::{IncarnationId, StoreId};
     use crate::version::SecretDigest;
 
@@ -188,17 +196,21 @@ mod tests {
         }
     }
 
-    fn check(first: &Frame, door: Door) -> Result<Speaker, RequestError> {
-        let member = |node| Member {
+    fn check(first: &Frame, listener_kind: ListenerKind) -> Result<PeerKind, RequestError> {
+        let member = |node| LayoutMember {
             node: NodeId(node),
             client: format!("host-{node}:7400"),
             bridge: format!("host-{node}:7401"),
         };
         let layout = Layout::first(vec![member(1), member(2)], 3);
-        check_in(&layout, first, door)
+        check_in(&layout, first, listener_kind)
     }
 
-    fn check_in(layout: &Layout, first: &Frame, door: Door) -> Result<Speaker, RequestError> {
+    fn check_in(
+        layout: &Layout,
+        first: &Frame,
+        listener_kind: ListenerKind,
+    ) -> Result<PeerKind, RequestError> {
         let (node, cluster, settings) = (NodeId(1), ClusterId(7), &settings());
         HandshakeCheck {
             node,
@@ -207,8 +219,8 @@ mod tests {
             members: &members(),
             settings,
         }
-        .check(first, door)
-        .map(|(speaker, _)| speaker)
+        .check(first, listener_kind)
+        .map(|(peer_kind, _)| peer_kind)
     }
 
     /// Node 1 is asked, and nodes 2 and 9 were removed.
@@ -244,32 +256,32 @@ mod tests {
         }
     }
 
-    fn hello(cluster: Option<&[u8]>, speaker: Speaker) -> Frame {
+    fn hello(cluster: Option<&[u8]>, peer_kind: PeerKind) -> Frame {
         frame(&Hello {
             versions: PROTOCOL_VERSIONS,
             cluster: cluster.map(<[u8]>::to_vec),
-            speaker,
+            peer_kind,
             credentials: Vec::new(),
         })
     }
 
-    fn client() -> Speaker {
-        Speaker::Client("a client".to_owned())
+    fn client() -> PeerKind {
+        PeerKind::Client("a client".to_owned())
     }
 
-    fn node(node: u64) -> Speaker {
+    fn node(node: u64) -> PeerKind {
         node_with(node, settings())
     }
 
-    fn node_with(node: u64, settings: FixedSettings) -> Speaker {
-        Speaker::Node {
+    fn node_with(node: u64, settings: FixedSettings) -> PeerKind {
+        PeerKind::Node {
             node: NodeId(node),
             store: StoreId(3),
             incarnation: IncarnationId(4),
             address: "node-1:7401".to_owned(),
             lane: 0,
             settings,
-            state: StoreState::Complete,
+            state: RebuildState::Complete,
             remembered: None,
         }
     }
@@ -278,35 +290,35 @@ mod tests {
     fn clients_and_other_members_are_admitted_at_their_listeners() {
         let own = 7_u128.to_be_bytes();
         for cluster in [None, Some(&own[..])] {
-            let came = check(&hello(cluster, client()), Door::Client);
+            let came = check(&hello(cluster, client()), ListenerKind::Client);
             assert_eq!(came, Ok(client()));
         }
-        let came = check(&hello(Some(&own), node(2)), Door::Bridge);
+        let came = check(&hello(Some(&own), node(2)), ListenerKind::Bridge);
         assert_eq!(came, Ok(node(2)));
     }
 
     #[test]
     fn a_node_that_does_not_name_its_cluster_is_refused() {
-        let refused = check(&hello(None, node(2)), Door::Bridge).unwrap_err();
+        let refused = check(&hello(None, node(2)), ListenerKind::Bridge).unwrap_err();
         let said = "node-1 is not serving: the Hello of a node must name its cluster";
         assert_eq!(refused.to_string(), said);
     }
 
     #[test]
     fn an_error_at_the_wrong_listener_names_the_right_address() {
-        for (speaker, door, said) in [
+        for (peer_kind, listener_kind, said) in [
             (
                 client(),
-                Door::Bridge,
+                ListenerKind::Bridge,
                 "this port is for nodes, clients use host-1:7400",
             ),
             (
                 node(2),
-                Door::Client,
+                ListenerKind::Client,
                 "this port is for clients, nodes use host-1:7401",
             ),
         ] {
-            let refused = check(&hello(None, speaker), door).unwrap_err();
+            let refused = check(&hello(None, peer_kind), listener_kind).unwrap_err();
             let said = format!("node-1 is not serving: {said}");
             assert_eq!(refused.to_string(), said);
         }
@@ -315,7 +327,7 @@ mod tests {
     #[test]
     fn the_node_itself_and_removed_nodes_without_data_are_refused() {
         let own = 7_u128.to_be_bytes();
-        let check = |peer| check(&hello(Some(&own), node(peer)), Door::Bridge);
+        let check = |peer| check(&hello(Some(&own), node(peer)), ListenerKind::Bridge);
         for (peer, said) in [(1, "is its own id"), (9, "was declared lost")] {
             let refused = check(peer).unwrap_err().to_string();
             assert!(refused.contains(&format!("node-{peer} {said}")));
@@ -335,9 +347,9 @@ mod tests {
             former: None,
         };
         let hello = hello(Some(&7_u128.to_be_bytes()), node(2));
-        let refused = check_in(&Layout::new(state), &hello, Door::Bridge);
+        let refused = check_in(&Layout::new(state), &hello, ListenerKind::Bridge);
         let (node, by, lineage) = (NodeId(2), NodeId(1), vec![7]);
-        let lost = RequestError::DeclaredLost { node, by, lineage };
+        let lost = RequestError::ForceRemoved { node, by, lineage };
         assert_eq!(refused, Err(lost));
     }
 
@@ -346,7 +358,10 @@ mod tests {
         let own = 7_u128.to_be_bytes();
         let mut others = settings();
         others.partitions = 16;
-        let refused = check(&hello(Some(&own), node_with(2, others)), Door::Bridge);
+        let refused = check(
+            &hello(Some(&own), node_with(2, others)),
+            ListenerKind::Bridge,
+        );
         let (found, wanted) = (8, 16);
         let conflict = SettingConflict::Partitions { found, wanted };
         assert_eq!(refused, Err(RequestError::SettingDiffers(conflict)));
@@ -357,7 +372,10 @@ mod tests {
         let own = 7_u128.to_be_bytes();
         let mut others = settings();
         others.members.push(NodeId(3));
-        let refused = check(&hello(Some(&own), node_with(3, others)), Door::Bridge);
+        let refused = check(
+            &hello(Some(&own), node_with(3, others)),
+            ListenerKind::Bridge,
+        );
         let refused = refused.unwrap_err().to_string();
         assert!(refused.contains("ids 1, 2, not 1, 2, 3"), "{refused}");
     }
@@ -365,7 +383,7 @@ mod tests {
     #[test]
     fn another_cluster_is_refused() {
         let other = 1_u128.to_be_bytes();
-        let refused = check(&hello(Some(&other), client()), Door::Client);
+        let refused = check(&hello(Some(&other), client()), ListenerKind::Client);
         assert!(
             matches!(refused, Err(RequestError::WrongCluster { .. })),
             "{refused:?}"
@@ -374,8 +392,8 @@ mod tests {
 
     #[test]
     fn ids_and_names_of_other_lengths_are_malformed() {
-        let named = |len| hello(None, Speaker::Client("n".repeat(len)));
-        assert!(check(&named(CLIENT_NAME_LEN_MAX), Door::Client).is_ok());
+        let named = |len| hello(None, PeerKind::Client("n".repeat(len)));
+        assert!(check(&named(CLIENT_NAME_LEN_MAX), ListenerKind::Client).is_ok());
         let own = 7_u128.to_be_bytes();
         let wrong = [
             (
@@ -398,7 +416,7 @@ mod tests {
         for (hello, cause) in wrong {
             let (kind, cause) = (Hello::KIND.0, cause.to_owned());
             let malformed = RequestError::Malformed { kind, cause };
-            assert_eq!(check(&hello, Door::Client), Err(malformed));
+            assert_eq!(check(&hello, ListenerKind::Client), Err(malformed));
         }
     }
 
@@ -416,10 +434,15 @@ mod tests {
         });
         for frame in flagged.iter().chain([&other]) {
             let refused = Err(RequestError::HelloExpected);
-            assert_eq!(check(frame, Door::Client), refused, "{:?}", frame.flags);
+            assert_eq!(
+                check(frame, ListenerKind::Client),
+                refused,
+                "{:?}",
+                frame.flags
+            );
         }
         let body = Bytes::from_static(b"\xc1");
-        let broken = check(&Frame { body, ..valid }, Door::Client);
+        let broken = check(&Frame { body, ..valid }, ListenerKind::Client);
         assert!(matches!(
             broken,
             Err(RequestError::Malformed { kind: 1, .. })

@@ -18,7 +18,7 @@ const STEP: u16 = HANDOFFS_MAX / 16;
 
 /// Requests of clients since the node's start.
 #[derive(derive_more::AddAssign, Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Foreground {
+pub struct ClientLoad {
     /// Those with a reply.
     pub answered: u64,
     /// Those whose reply took too long.
@@ -31,9 +31,9 @@ pub struct RemoteLoad(Option<(u64, u64)>);
 
 impl RemoteLoad {
     /// Takes the peer's answered and slow requests since its start. Returns those since the last call.
-    pub fn observe(&mut self, (answered, slow): (u64, u64)) -> Foreground {
+    pub fn observe(&mut self, (answered, slow): (u64, u64)) -> ClientLoad {
         let before = self.0.replace((answered, slow)).unwrap_or((answered, slow));
-        Foreground {
+        ClientLoad {
             answered: answered.saturating_sub(before.0),
             slow: slow.saturating_sub(before.1),
         }
@@ -51,44 +51,44 @@ pub struct Delivered {
 
 /// Controls how many records are delivered at the same time.
 #[derive(Debug)]
-pub struct DeliveryPace {
+pub struct ConcurrencyLimit {
     at_once: u16,
     /// Whether the last pull slowed requests of clients down.
-    makes_way: bool,
+    is_yielding: bool,
     /// The requests until the last pull.
-    seen: Foreground,
+    seen: ClientLoad,
 }
 
-impl Default for DeliveryPace {
+impl Default for ConcurrencyLimit {
     fn default() -> Self {
         Self {
             at_once: STEP,
-            makes_way: false,
-            seen: Foreground::default(),
+            is_yielding: false,
+            seen: ClientLoad::default(),
         }
     }
 }
 
-impl DeliveryPace {
+impl ConcurrencyLimit {
     /// The deliveries allowed at the same time, from 1 to [`HANDOFFS_MAX`].
     pub fn at_once(&self) -> u16 {
         self.at_once
     }
 
     /// Whether it goes slower for the sake of clients.
-    pub fn makes_way(&self) -> bool {
-        self.makes_way
+    pub fn is_yielding(&self) -> bool {
+        self.is_yielding
     }
 
     /// Takes the outcome of deliveries, and the requests of clients until its end.
-    pub fn observe(&mut self, outcome: Delivered, requests: Foreground) {
+    pub fn observe(&mut self, outcome: Delivered, requests: ClientLoad) {
         let seen = std::mem::replace(&mut self.seen, requests);
         let answered = requests.answered.saturating_sub(seen.answered);
         let slow = requests.slow.saturating_sub(seen.slow);
         let (tried, delivered) = (u64::from(outcome.tried), u64::from(outcome.delivered));
         let failed = tried.saturating_sub(delivered);
-        self.makes_way = slow * REQUESTS_PER_SLOW_ONE > answered;
-        let too_many = self.makes_way || failed * DELIVERIES_PER_FAILURE > tried;
+        self.is_yielding = slow * REQUESTS_PER_SLOW_ONE > answered;
+        let too_many = self.is_yielding || failed * DELIVERIES_PER_FAILURE > tried;
         self.at_once = match too_many {
             true => (self.at_once / 2).max(1),
             false => (self.at_once + STEP).min(HANDOFFS_MAX),
@@ -108,39 +108,43 @@ mod tests {
     }
 
     /// The pace after so many pulls, with as many requests during each, some of them slow.
-    fn after(pace: &mut DeliveryPace, pulls: u64, answered: u64, slow: u64) -> u16 {
+    fn after(throttle: &mut ConcurrencyLimit, pulls: u64, answered: u64, slow: u64) -> u16 {
         for _ in 0..pulls {
-            let requests = Foreground {
-                answered: pace.seen.answered + answered,
-                slow: pace.seen.slow + slow,
+            let requests = ClientLoad {
+                answered: throttle.seen.answered + answered,
+                slow: throttle.seen.slow + slow,
             };
-            pace.observe(pulled(100), requests);
+            throttle.observe(pulled(100), requests);
         }
-        pace.at_once()
+        throttle.at_once()
     }
 
     #[test]
     fn deliveries_yield_to_slow_requests_and_come_back() {
-        let mut pace = DeliveryPace::default();
-        assert_eq!(after(&mut pace, 100, 1000, 20), HANDOFFS_MAX, "one in 50");
-        assert_eq!(after(&mut pace, 1, 1000, 21), HANDOFFS_MAX / 2);
-        assert_eq!(after(&mut pace, 100, 1000, 1000), 1, "never none");
-        assert_eq!(after(&mut pace, 1, 1000, 0), 1 + STEP);
+        let mut throttle = ConcurrencyLimit::default();
+        assert_eq!(
+            after(&mut throttle, 100, 1000, 20),
+            HANDOFFS_MAX,
+            "one in 50"
+        );
+        assert_eq!(after(&mut throttle, 1, 1000, 21), HANDOFFS_MAX / 2);
+        assert_eq!(after(&mut throttle, 100, 1000, 1000), 1, "never none");
+        assert_eq!(after(&mut throttle, 1, 1000, 0), 1 + STEP);
     }
 
     #[test]
     fn a_node_without_clients_delivers_as_fast_as_it_can() {
-        let mut pace = DeliveryPace::default();
-        assert_eq!(after(&mut pace, 100, 0, 0), HANDOFFS_MAX);
+        let mut throttle = ConcurrencyLimit::default();
+        assert_eq!(after(&mut throttle, 100, 0, 0), HANDOFFS_MAX);
     }
 
     #[test]
     fn an_owner_that_takes_too_few_records_gets_fewer_at_once() {
-        let mut pace = DeliveryPace::default();
-        after(&mut pace, 100, 0, 0);
-        pace.observe(pulled(75), pace.seen);
-        assert_eq!(pace.at_once(), HANDOFFS_MAX);
-        pace.observe(pulled(74), pace.seen);
-        assert_eq!(pace.at_once(), HANDOFFS_MAX / 2);
+        let mut throttle = ConcurrencyLimit::default();
+        after(&mut throttle, 100, 0, 0);
+        throttle.observe(pulled(75), throttle.seen);
+        assert_eq!(throttle.at_once(), HANDOFFS_MAX);
+        throttle.observe(pulled(74), throttle.seen);
+        assert_eq!(throttle.at_once(), HANDOFFS_MAX / 2);
     }
 }

@@ -3,7 +3,7 @@
 use std::num::NonZeroU64;
 use std::time::Duration;
 
-use super::{CopyPace, DeliveryRate, Foreground, StepReport};
+use super::{ClientLoad, Rate, StepReport, Throttle};
 use crate::time::Moment;
 
 /// After so long without a step the throttle starts over, and assumes client load until it has measured none.
@@ -20,13 +20,13 @@ pub struct JobProgress {
 
 #[derive(Debug, Default)]
 pub(super) struct Job {
-    pub(super) throttle: CopyPace,
+    pub(super) throttle: Throttle,
     pub(super) progress: JobProgress,
     pub(super) waits_for: Option<String>,
-    pub(super) bytes: DeliveryRate,
-    records: DeliveryRate,
+    pub(super) bytes: Rate,
+    records: Rate,
     /// The client requests of the peers that its steps have met.
-    remote: Foreground,
+    remote: ClientLoad,
     last_step: Option<Moment>,
     delay: Duration,
     /// The bytes that the rate limit had not paid off at the last step (a leaky bucket).
@@ -60,7 +60,7 @@ impl Job {
 
     pub(super) fn begin_step(&mut self, now: Moment) {
         if self.idle_for(now) >= IDLE_AFTER {
-            self.throttle = CopyPace::default();
+            self.throttle = Throttle::default();
         }
     }
 
@@ -69,7 +69,7 @@ impl Job {
         &mut self,
         step: &StepReport,
         took: Duration,
-        mut local: Foreground,
+        mut local: ClientLoad,
         limit: Option<NonZeroU64>,
         now: Moment,
     ) {

@@ -8,9 +8,9 @@ mod settings;
 mod throttle;
 
 pub use concurrency::RemoteLoad;
-pub use concurrency::{Delivered, DeliveryPace, Foreground};
+pub use concurrency::{ClientLoad, ConcurrencyLimit, Delivered};
 pub use job::JobProgress;
-pub use rate::DeliveryRate;
+pub use rate::Rate;
 pub use scheduler::{Grant, Paused, Scheduler};
 pub use settings::{JobSetting, JobSettings};
-pub use throttle::{CopyPace, StepReport};
+pub use throttle::{StepReport, Throttle};

@@ -13,12 +13,12 @@ const SLOT: Duration = Duration::from_secs(1);
 
 /// The deliveries of the last ten seconds.
 #[derive(Clone, Debug, Default)]
-pub struct DeliveryRate {
+pub struct Rate {
     /// The start of each second that had deliveries, and their number.
     slots: VecDeque<(Moment, u64)>,
 }
 
-impl DeliveryRate {
+impl Rate {
     /// Notes deliveries.
     pub fn add(&mut self, delivered: u64, now: Moment) {
         match self.slots.back_mut() {
@@ -56,7 +56,7 @@ mod tests {
 
     #[test]
     fn the_rate_is_that_of_the_last_seconds() {
-        let mut rate = DeliveryRate::default();
+        let mut rate = Rate::default();
         assert_eq!(rate.per_second(at(0)), 0);
         for tenth in 0..600 {
             rate.add(5, at(tenth * 100));
@@ -68,7 +68,7 @@ mod tests {
 
     #[test]
     fn the_rate_does_not_wait_for_a_full_window() {
-        let mut rate = DeliveryRate::default();
+        let mut rate = Rate::default();
         rate.add(300, at(100));
         rate.add(300, at(2_100));
         assert_eq!(rate.per_second(at(3_100)), 200);

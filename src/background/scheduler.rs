@@ -9,7 +9,7 @@ use std::num::NonZeroU64;
 use std::time::Duration;
 
 use super::job::Job;
-use super::{Foreground, JobProgress, JobSettings, StepReport};
+use super::{ClientLoad, JobProgress, JobSettings, StepReport};
 use crate::message::client::{JobDescription, JobKind, JobState};
 use crate::time::Moment;
 
@@ -127,7 +127,7 @@ impl<W> Scheduler<W> {
         &mut self,
         step: u64,
         report: Option<StepReport>,
-        local: Foreground,
+        local: ClientLoad,
         now: Moment,
     ) {
         if let (Some((kind, began)), Some(report)) = (self.running.remove(&step), report) {
@@ -203,7 +203,7 @@ impl<W> Scheduler<W> {
             )
         } else if is_queued && job.is_limited(self.limit(kind), now) {
             throttled("its rate limit")
-        } else if is_active && job.throttle.makes_way()
+        } else if is_active && job.throttle.is_yielding()
             || is_queued && !self.blocked_for(kind, now).is_zero()
         {
             throttled("client requests")

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use super::{Delivered, DeliveryPace, Foreground};
+use super::{ClientLoad, ConcurrencyLimit, Delivered};
 use crate::time::Moment;
 
 /// One step in so many is a probe.
@@ -29,7 +29,7 @@ const GAIN: f64 = 1.1;
 const RISE_MIN: Duration = Duration::from_micros(100);
 
 /// The longest rest of an urgent copy. A longer step has mostly waited for network or disk, which has cost clients nothing.
-const REST_MAX: Duration = Duration::from_millis(2);
+const DELAY_MAX: Duration = Duration::from_millis(2);
 
 /// There are clients if so many requests come in this time. A health check alone slows nothing down.
 const WINDOW_REQUESTS: u64 = 10;
@@ -45,52 +45,52 @@ pub struct StepReport {
     /// The bytes that count against the rate limit.
     pub bytes: u64,
     /// The client requests of the peer since the last step.
-    pub remote: Foreground,
+    pub remote: ClientLoad,
     /// Under client load the next step waits so many times as long as this one took.
     pub delay_factor: u32,
 }
 
 /// Controls the size of the steps of one copy, and the rests between them.
 #[derive(Debug)]
-pub struct CopyPace {
+pub struct Throttle {
     /// The upper bound, by slow requests and failed deliveries.
-    bound: DeliveryPace,
+    bound: ConcurrencyLimit,
     size: f64,
     steps: u64,
     /// The smoothed time of a probe.
     fixed: Option<Duration>,
     /// The start of the window, and the requests until then.
     window: Option<(Moment, u64)>,
-    has_clients: bool,
+    is_under_load: bool,
 }
 
-impl Default for CopyPace {
+impl Default for Throttle {
     fn default() -> Self {
-        let bound = DeliveryPace::default();
+        let bound = ConcurrencyLimit::default();
         Self {
             size: bound.at_once().into(),
             bound,
             steps: 1,
             fixed: None,
             window: None,
-            has_clients: true,
+            is_under_load: true,
         }
     }
 }
 
-impl CopyPace {
+impl Throttle {
     /// The records or leaves of the next step, at least one.
     pub fn at_once(&self) -> u16 {
         let size = if self.is_probe() { PROBE } else { self.size };
-        match self.has_clients {
+        match self.is_under_load {
             true => self.size_max().min(size as u16),
             false => self.size_max(),
         }
     }
 
     /// Whether slow requests of clients hold it up.
-    pub fn makes_way(&self) -> bool {
-        self.bound.makes_way()
+    pub fn is_yielding(&self) -> bool {
+        self.bound.is_yielding()
     }
 
     /// The deliveries in flight, by feedback from slow client requests.
@@ -99,7 +99,7 @@ impl CopyPace {
     }
 
     pub fn is_under_load(&self) -> bool {
-        self.has_clients
+        self.is_under_load
     }
 
     /// Takes a step that has just ended, and the client requests until now. Returns the delay before the next step.
@@ -108,16 +108,16 @@ impl CopyPace {
         &mut self,
         step: &StepReport,
         took: Duration,
-        requests: Foreground,
+        requests: ClientLoad,
         now: Moment,
     ) -> Duration {
         self.bound.observe(step.outcome, requests);
-        if self.has_clients {
+        if self.is_under_load {
             self.resize(took, step.read.max(step.outcome.tried.into()));
         }
         self.count(requests.answered, now);
-        match self.has_clients {
-            true => took.min(REST_MAX) * step.delay_factor,
+        match self.is_under_load {
+            true => took.min(DELAY_MAX) * step.delay_factor,
             false => Duration::ZERO,
         }
     }
@@ -148,7 +148,7 @@ impl CopyPace {
     fn count(&mut self, answered: u64, now: Moment) {
         let (since, before) = *self.window.get_or_insert((now, answered));
         if now.since(since) >= WINDOW {
-            self.has_clients = answered.saturating_sub(before) >= WINDOW_REQUESTS;
+            self.is_under_load = answered.saturating_sub(before) >= WINDOW_REQUESTS;
             self.window = Some((now, answered));
         }
     }
@@ -161,37 +161,37 @@ mod tests {
 
     /// The size and the rest after many steps with this fixed time and 20 µs a record, beside so many requests a second.
     fn settled(fixed_us: u64, rate: u64) -> (u16, Duration) {
-        let (mut pace, mut now, mut rest) =
-            (CopyPace::default(), Moment::default(), Duration::ZERO);
+        let (mut throttle, mut now, mut delay) =
+            (Throttle::default(), Moment::default(), Duration::ZERO);
         for _ in 0..1000 {
-            let began = now.after(rest);
+            let began = now.after(delay);
             now = began.after(Duration::from_micros(
-                fixed_us + 20 * u64::from(pace.at_once()),
+                fixed_us + 20 * u64::from(throttle.at_once()),
             ));
-            let requests = Foreground {
+            let requests = ClientLoad {
                 answered: now.as_micros() * rate / 1_000_000,
                 slow: 0,
             };
             let step = StepReport {
-                read: pace.at_once().into(),
+                read: throttle.at_once().into(),
                 delay_factor: 1,
                 ..StepReport::default()
             };
-            rest = pace.observe(&step, now.since(began), requests, now);
+            delay = throttle.observe(&step, now.since(began), requests, now);
         }
-        (pace.at_once(), rest)
+        (throttle.at_once(), delay)
     }
 
     #[test]
     fn beside_clients_the_records_of_a_step_take_as_long_as_a_write() {
-        let (size, rest) = settled(500, 1000);
+        let (size, delay) = settled(500, 1000);
         assert!((23..=31).contains(&size), "{size}");
-        assert!(rest > Duration::ZERO);
+        assert!(delay > Duration::ZERO);
     }
 
     #[test]
     fn a_distant_peer_gets_full_steps() {
-        assert_eq!(settled(50_000, 1000), (HANDOFFS_MAX, REST_MAX));
+        assert_eq!(settled(50_000, 1000), (HANDOFFS_MAX, DELAY_MAX));
     }
 
     #[test]
@@ -211,11 +211,11 @@ mod tests {
                 delay_factor,
                 ..StepReport::default()
             };
-            CopyPace::default().observe(&step, REST_MAX, Foreground::default(), Moment::default())
+            Throttle::default().observe(&step, DELAY_MAX, ClientLoad::default(), Moment::default())
         };
         assert_eq!(
             [1, 10, 0].map(delay),
-            [REST_MAX, REST_MAX * 10, Duration::ZERO]
+            [DELAY_MAX, DELAY_MAX * 10, Duration::ZERO]
         );
     }
 }

@@ -65,7 +65,7 @@ impl ChangeVote {
 pub enum CancelError {
     /// The newest change is settled.
     #[error("epoch {epoch} is settled, so there is no change to cancel: {WAY_ON}")]
-    Settled {
+    Stable {
         /// The current epoch.
         epoch: u64,
     },
@@ -134,7 +134,7 @@ impl Ring {
     pub fn check_cancellable(&self) -> Result<(), CancelError> {
         let View { epoch, phase } = self.layout.view();
         match phase {
-            Phase::Settled => Err(CancelError::Settled { epoch }),
+            Phase::Stable => Err(CancelError::Stable { epoch }),
             Phase::ReadingNew | Phase::Closing => Err(CancelError::TooLate { epoch }),
             _ if !self.is_reversible() => Err(CancelError::Irreversible { epoch }),
             Phase::Announced | Phase::WritingBoth | Phase::Copying => Ok(()),
@@ -150,10 +150,7 @@ impl Ring {
         voters: usize,
     ) -> Result<LayoutState, CancelError> {
         let (state, epoch) = (self.layout.state(), self.layout.view().epoch);
-        let former = state
-            .former
-            .as_ref()
-            .ok_or(CancelError::Settled { epoch })?;
+        let former = state.former.as_ref().ok_or(CancelError::Stable { epoch })?;
         if voters == 0 || 2 * confirmed > voters {
             return Err(CancelError::TooLate { epoch });
         }
@@ -169,7 +166,7 @@ impl Ring {
         let known = cancelled.iter().map(|state| &state.epoch);
         let known = known.filter(|known| known.number == epoch);
         let newest = known.fold(&state.epoch, |newest, known| {
-            if known.turn() > newest.turn() {
+            if known.revision() > newest.revision() {
                 known
             } else {
                 newest
@@ -177,7 +174,7 @@ impl Ring {
         });
         Ok(LayoutState {
             epoch: back_to(former, newest),
-            phase: Phase::Settled,
+            phase: Phase::Stable,
             former: None,
         })
     }
@@ -206,7 +203,7 @@ fn back_to(former: &Epoch, open: &Epoch) -> Epoch {
         node,
         since: number,
     });
-    let departed = open.departed.iter().copied().chain(new);
+    let decommissioned = open.decommissioned.iter().copied().chain(new);
     let mut history = open.history.clone();
     let commit = history.last().cloned();
     history.extend(commit.map(|commit| EpochRecord {
@@ -218,9 +215,11 @@ fn back_to(former: &Epoch, open: &Epoch) -> Epoch {
     history.drain(..history.len().saturating_sub(EPOCHS_KEPT_MAX));
     Epoch {
         number,
-        after: open.turn(),
+        after: open.revision(),
         lineage: open.lineage.clone(),
-        departed: departed.filter(|former| !is_member(former.node)).collect(),
+        decommissioned: decommissioned
+            .filter(|former| !is_member(former.node))
+            .collect(),
         history,
         metadata: open.metadata.clone(),
         ..former.clone()

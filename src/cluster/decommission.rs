@@ -5,33 +5,36 @@
 
 use std::collections::BTreeSet;
 
-use crate::layout::{FormerMember, Member, Phase};
+use crate::layout::{FormerMember, LayoutMember, Phase};
 use crate::membership::{MemberList, MemberState, MemberVersions};
 use crate::node::NodeId;
 use crate::ring::Ring;
 
 impl Ring {
     /// The nodes that have left and may still have records.
-    pub fn departed<'a>(&'a self, list: &'a MemberList) -> impl Iterator<Item = &'a FormerMember> {
-        let departed = self.layout.state().epoch.departed.iter();
-        departed.filter(|former| may_have_records(former, list))
+    pub fn decommissioned<'a>(
+        &'a self,
+        list: &'a MemberList,
+    ) -> impl Iterator<Item = &'a FormerMember> {
+        let decommissioned = self.layout.state().epoch.decommissioned.iter();
+        decommissioned.filter(|former| may_have_records(former, list))
     }
 
     /// The peers of a node's anti-entropy and GC: the other members, and decommissioned nodes that may still have
     /// records. A node that waits to join has none, and must neither hold up GC nor count for it.
     pub fn exchange_peers(&self, node: NodeId, list: &MemberList) -> Vec<NodeId> {
         let members = self.layout.members().iter().map(|member| member.node);
-        let departed = self.departed(list).map(|former| former.node);
+        let decommissioned = self.decommissioned(list).map(|former| former.node);
         members
-            .chain(departed)
+            .chain(decommissioned)
             .filter(|peer| *peer != node)
             .collect()
     }
 
     /// Whether a node has data, or may have some that it has not handed on.
     pub fn may_have_data(&self, node: NodeId, list: &MemberList) -> bool {
-        let mut departed = self.departed(list);
-        self.layout.member(node).is_some() || departed.any(|former| former.node == node)
+        let mut decommissioned = self.decommissioned(list);
+        self.layout.member(node).is_some() || decommissioned.any(|former| former.node == node)
     }
 
     /// Whether a node was told to leave, owns nothing, and has handed on all that it had.
@@ -47,8 +50,9 @@ impl Ring {
             .get(node)
             .filter(|own| own.command.state == MemberState::Leaving);
         let published = leaving.and_then(|own| own.published.as_ref());
-        let is_empty = published.is_some_and(|own| own.profile.progress.handed_on >= view.epoch);
-        is_empty && view.phase == Phase::Settled && self.layout.member(node).is_none()
+        let is_empty =
+            published.is_some_and(|own| own.profile.progress.drained_epoch >= view.epoch);
+        is_empty && view.phase == Phase::Stable && self.layout.member(node).is_none()
     }
 
     /// Whether a node may end for good: it is drained, and a majority of the members have the same entry of it, by their
@@ -65,9 +69,9 @@ impl Ring {
     }
 
     /// Those of the next epoch, which has these members and this number.
-    pub(super) fn next_departed(
+    pub(super) fn next_decommissioned(
         &self,
-        next: &[Member],
+        next: &[LayoutMember],
         list: &MemberList,
         since: u64,
     ) -> Vec<FormerMember> {
@@ -75,9 +79,9 @@ impl Ring {
         let leaving = epoch.members.iter().map(|member| member.node);
         let leaving = leaving.map(|node| FormerMember { node, since });
         let staying: BTreeSet<NodeId> = next.iter().map(|member| member.node).collect();
-        let departed = self.departed(list).copied().chain(leaving);
-        let departed = departed.filter(|former| !staying.contains(&former.node));
-        departed
+        let decommissioned = self.decommissioned(list).copied().chain(leaving);
+        let decommissioned = decommissioned.filter(|former| !staying.contains(&former.node));
+        decommissioned
             .filter(|former| !list.is_lost(former.node))
             .collect()
     }
@@ -87,8 +91,8 @@ impl Ring {
 fn may_have_records(former: &FormerMember, list: &MemberList) -> bool {
     let member = list.get(former.node);
     let published = member.and_then(|member| member.published.as_ref());
-    let handed_on = published.map_or(0, |own| own.profile.progress.handed_on);
-    handed_on < former.since && !list.is_lost(former.node)
+    let drained_epoch = published.map_or(0, |own| own.profile.progress.drained_epoch);
+    drained_epoch < former.since && !list.is_lost(former.node)
 }
 
 #[cfg(test)]
@@ -104,8 +108,8 @@ mod tests {
 
     const LEAVING: NodeId = NodeId(4);
 
-    fn member(node: u64) -> Member {
-        Member {
+    fn member(node: u64) -> LayoutMember {
+        LayoutMember {
             node: NodeId(node),
             client: String::new(),
             bridge: String::new(),
@@ -113,16 +117,16 @@ mod tests {
     }
 
     /// Four members, of which the last one has this state, and has reported so much.
-    fn list(state: MemberState, handed_on: u64) -> MemberList {
+    fn list(state: MemberState, drained_epoch: u64) -> MemberList {
         let mut list = MemberList::default();
         for node in 1..=3 {
             list.merge(membership::Member::new(NodeId(node), MemberState::Active));
         }
         let progress = Progress {
-            handed_on,
+            drained_epoch,
             ..Progress::default()
         };
-        let (life, change) = (Life::first(IncarnationId(1)), handed_on as u32);
+        let (life, change) = (Life::first(IncarnationId(1)), drained_epoch as u32);
         list.merge(membership::Member {
             published: Some(PublishedProfile {
                 version: ProfileVersion { life, change },
@@ -142,7 +146,7 @@ mod tests {
         let epoch = ring.plan(list).expect("three members are enough");
         ring.with_layout(Layout::new(LayoutState {
             epoch,
-            phase: Phase::Settled,
+            phase: Phase::Stable,
             former: None,
         }))
     }
@@ -151,17 +155,22 @@ mod tests {
     fn a_node_that_has_left_counts_until_it_has_handed_everything_on() {
         let first = Layout::first((1..=4).map(member).collect(), 0);
         let first = Ring::new(Arc::new(first), [Bucket::default_bucket(3)]);
-        let leaving = |handed_on| list(MemberState::Leaving, handed_on);
+        let leaving = |drained_epoch| list(MemberState::Leaving, drained_epoch);
         let second = after(&first, &leaving(1));
-        let departed = |list: &MemberList| second.departed(list).copied().collect::<Vec<_>>();
+        let decommissioned =
+            |list: &MemberList| second.decommissioned(list).copied().collect::<Vec<_>>();
         let (node, since) = (LEAVING, 2);
-        assert_eq!(departed(&leaving(1)), [FormerMember { node, since }]);
-        assert_eq!(departed(&leaving(2)), []);
-        assert_eq!(departed(&list(MemberState::Removed, 0)), [], "it is lost");
+        assert_eq!(decommissioned(&leaving(1)), [FormerMember { node, since }]);
+        assert_eq!(decommissioned(&leaving(2)), []);
+        assert_eq!(
+            decommissioned(&list(MemberState::Removed, 0)),
+            [],
+            "it is lost"
+        );
         assert!(second.may_have_data(LEAVING, &leaving(1)));
         assert!(!second.may_have_data(LEAVING, &leaving(2)));
         let third = after(&second, &list(MemberState::Active, 1));
-        assert_eq!(third.layout.state().epoch.departed, [], "it is back");
+        assert_eq!(third.layout.state().epoch.decommissioned, [], "it is back");
     }
 
     fn digest(list: &MemberList) -> Vec<MemberVersions> {
@@ -178,7 +187,7 @@ mod tests {
     fn a_node_ends_once_most_members_know_that_it_is_drained() {
         let first = Layout::first((1..=4).map(member).collect(), 0);
         let first = Ring::new(Arc::new(first), [Bucket::default_bucket(3)]);
-        let [full, drained] = [1, 2].map(|handed_on| list(MemberState::Leaving, handed_on));
+        let [full, drained] = [1, 2].map(|drained_epoch| list(MemberState::Leaving, drained_epoch));
         let (second, recalled) = (after(&first, &full), list(MemberState::Active, 2));
         let may_end = |own, known: [_; 2]| second.may_end(LEAVING, own, &known.map(digest));
         assert!(may_end(&drained, [&drained, &drained]));

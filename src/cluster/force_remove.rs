@@ -66,7 +66,7 @@ impl Ring {
         lineage: u64,
     ) -> Result<Epoch, SurvivorsError> {
         let mut list = list.clone();
-        list.give_up(lost.iter().copied());
+        list.force_remove(lost.iter().copied());
         self.check_lost(lost, down, &list)?;
         self.check_is_newest(&list)?;
         self.check_settled()?;
@@ -148,12 +148,12 @@ mod tests {
     use super::*;
     use crate::bucket::Bucket;
     use crate::layout::paxos::Value;
-    use crate::layout::{Layout, LayoutState, Member, Phase};
+    use crate::layout::{Layout, LayoutMember, LayoutState, Phase};
     use crate::limits::EPOCHS_PER_LINEAGE;
     use crate::membership::{self, MemberState};
 
     fn ring(members: u64) -> Ring {
-        let member = |node| Member {
+        let member = |node| LayoutMember {
             node: NodeId(node),
             client: String::new(),
             bridge: String::new(),
@@ -264,7 +264,7 @@ mod tests {
         let first = ring(4);
         let state = |epoch| LayoutState {
             epoch,
-            phase: Phase::Settled,
+            phase: Phase::Stable,
             former: None,
         };
         let [one, other] = [[3, 4], [1, 2]].map(|lost| state(plan(4, &lost).unwrap()));

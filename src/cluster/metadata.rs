@@ -107,7 +107,7 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::layout::{Layout, LayoutState, Member, Phase};
+    use crate::layout::{Layout, LayoutMember, LayoutState, Phase};
 
     struct Always(u64);
 
@@ -119,7 +119,7 @@ mod tests {
     }
 
     fn ring(members: u64) -> Ring {
-        let member = |node| Member {
+        let member = |node| LayoutMember {
             node: NodeId(node),
             client: String::new(),
             bridge: String::new(),
@@ -173,7 +173,8 @@ mod tests {
         let second = created(&first, carts(3));
         let (before, after) = (first.layout.state(), second.layout.state());
         assert!(
-            after.epoch.after == before.epoch.turn() && after.epoch.turn() > before.epoch.turn()
+            after.epoch.after == before.epoch.revision()
+                && after.epoch.revision() > before.epoch.revision()
         );
         assert_eq!(after.view(), before.view());
     }

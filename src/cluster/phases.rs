@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Progress;
 use crate::failpoints::{self, PlantedBug};
-use crate::layout::{Lineage, Phase, Turn, View};
+use crate::layout::{Lineage, Phase, Revision, View};
 use crate::membership::{Gossip, PHI_DOWN};
 use crate::node::NodeId;
 use crate::ring::Ring;
@@ -54,14 +54,17 @@ impl Reports {
     }
 
     /// The nodes with a newer layout, in the order in which to ask them: the first may be down permanently.
-    pub fn newer_than(&self, own: Turn) -> Vec<NodeId> {
+    pub fn newer_than(&self, own: Revision) -> Vec<NodeId> {
         let mut newer: Vec<_> = self
             .progress
             .iter()
-            .filter(|(_, progress)| progress.turn() > own)
+            .filter(|(_, progress)| progress.revision() > own)
             .collect();
         newer.sort_by_key(|(node, progress)| {
-            (self.away.contains(node), std::cmp::Reverse(progress.turn()))
+            (
+                self.away.contains(node),
+                std::cmp::Reverse(progress.revision()),
+            )
         });
         newer.into_iter().map(|(node, _)| *node).collect()
     }
@@ -131,13 +134,13 @@ impl Ring {
     }
 
     /// What a node publishes that lacks so many of the slices that it gains.
-    pub fn progress(&self, missing_slices: usize, confirmed: u64, handed_on: u64) -> Progress {
+    pub fn progress(&self, missing_slices: usize, confirmed: u64, drained_epoch: u64) -> Progress {
         let view = self.layout.view();
         Progress {
             view,
             copied: view.epoch - u64::from(missing_slices > 0),
             confirmed,
-            handed_on,
+            drained_epoch,
             lineage: self.layout.lineage().id(),
             metadata: self.layout.state().epoch.metadata.revision,
         }
@@ -159,7 +162,7 @@ impl Ring {
             Phase::WritingBoth | Phase::ReadingNew => self.up(reports).filter(is_behind).collect(),
             Phase::Copying => self.unconfirmed(reports),
             Phase::Closing => self.unclosed(view, reports).collect(),
-            Phase::Settled => BTreeSet::new(),
+            Phase::Stable => BTreeSet::new(),
         }
     }
 
@@ -249,7 +252,7 @@ mod tests {
 
     use super::*;
     use crate::bucket::Bucket;
-    use crate::layout::{Epoch, Layout, LayoutState, Member, Turn};
+    use crate::layout::{Epoch, Layout, LayoutMember, LayoutState, Revision};
     use crate::quorum::QuorumKind;
 
     /// Node 4 takes the place of node 1 in one partition of three owners.
@@ -259,7 +262,7 @@ mod tests {
 
     /// The first members own the only partition, and then three nodes do.
     fn ring_of(phase: Phase, founding: u64, owners: [u64; 3]) -> Ring {
-        let member = |node| Member {
+        let member = |node| LayoutMember {
             node: NodeId(node),
             client: String::new(),
             bridge: String::new(),
@@ -267,12 +270,12 @@ mod tests {
         let former = Epoch::first((1..=founding).map(member).collect(), 0);
         let epoch = Epoch {
             number: 2,
-            after: Turn::default(),
+            after: Revision::default(),
             metadata: Metadata::default(),
             lineage: Lineage::default(),
             members: (1..=4).map(member).collect(),
             owners: vec![owners.map(NodeId).to_vec()],
-            departed: Vec::new(),
+            decommissioned: Vec::new(),
             candidates: Vec::new(),
             history: Vec::new(),
         };
@@ -292,7 +295,7 @@ mod tests {
             view,
             copied,
             confirmed: 0,
-            handed_on: 0,
+            drained_epoch: 0,
             lineage: 0,
             metadata: 0,
         };
@@ -360,8 +363,8 @@ mod tests {
     #[test]
     fn old_owners_are_left_once_too_few_count_for_a_read() {
         assert_eq!(next(Phase::Closing, &[1, 4], 2), None, "2 and 3 may reply");
-        assert_eq!(next(Phase::Closing, &[1, 2], 2), Some(Phase::Settled));
-        assert_eq!(next(Phase::Settled, &[1, 2, 3, 4], 2), None);
+        assert_eq!(next(Phase::Closing, &[1, 2], 2), Some(Phase::Stable));
+        assert_eq!(next(Phase::Stable, &[1, 2, 3, 4], 2), None);
     }
 
     /// Else one bucket that counts by zone makes each change wait for all that are down.
@@ -377,7 +380,7 @@ mod tests {
         let ring = Ring::new(Arc::clone(&ring(phase).layout), [bucket]);
         assert_eq!(ring.next_phase(&reports(phase, &[1, 4], 2)), None);
         let next = ring.next_phase(&reports(phase, &[1, 2], 2));
-        assert_eq!(next, Some(Phase::Settled));
+        assert_eq!(next, Some(Phase::Stable));
         let slice = ring.slices().next().unwrap();
         assert_eq!(ring.least_w(slice, &[1, 2, 3].map(NodeId)), 2);
     }
@@ -387,7 +390,7 @@ mod tests {
         let phase = Phase::Closing;
         let next = |nodes| ring_of(phase, 1, [1, 2, 3]).next_phase(&reports(phase, nodes, 2));
         assert_eq!(next(&[2, 3]), None, "it alone counts for a read");
-        assert_eq!(next(&[1]), Some(Phase::Settled));
+        assert_eq!(next(&[1]), Some(Phase::Stable));
     }
 
     /// Reads ask the only one that is left, and no other. So it has to refuse them before its data may be old.
@@ -404,7 +407,7 @@ mod tests {
             ring.next_phase(&reports)
         };
         assert_eq!(next(&[4]), None);
-        assert_eq!(next(&[3]), Some(Phase::Settled));
+        assert_eq!(next(&[3]), Some(Phase::Stable));
     }
 
     #[test]

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::warnings::warnings;
-use crate::layout::claim::{Candidate, ClaimError, Demand, claim};
-use crate::layout::{Epoch, Lineage, Member, Phase, View};
+use crate::layout::claim::{Candidate, ClaimError, KeyRequest, claim};
+use crate::layout::{Epoch, LayoutMember, Lineage, Phase, View};
 use crate::membership::{Member as ListedMember, MemberList};
 use crate::message::client::{MemberShare, PlannedLayout, RequestError};
 use crate::node::NodeId;
@@ -82,12 +82,12 @@ impl Ring {
     pub(super) fn check_settled(&self) -> Result<(), PlanError> {
         let View { epoch, phase } = self.layout.view();
         match phase {
-            Phase::Settled => Ok(()),
+            Phase::Stable => Ok(()),
             phase => Err(PlanError::Open { epoch, phase }),
         }
     }
 
-    fn active(&self, list: &MemberList) -> impl Iterator<Item = (Member, Candidate)> {
+    fn active(&self, list: &MemberList) -> impl Iterator<Item = (LayoutMember, Candidate)> {
         let active = list.active();
         active.filter_map(|member| Some((self.planned(member)?, candidate(member))))
     }
@@ -103,15 +103,15 @@ impl Ring {
         let number = epoch.next_number(&lineage);
         Ok(Epoch {
             number,
-            after: epoch.turn(),
+            after: epoch.revision(),
             lineage,
-            owners: claim(&Demand {
+            owners: claim(&KeyRequest {
                 partitions: epoch.owners.len(),
                 depth: usize::from(self.largest_n()).min(members.len()),
                 candidates: &candidates,
                 current: &self.with_successors(list),
             })?,
-            departed: self.next_departed(&members, list, number),
+            decommissioned: self.next_decommissioned(&members, list, number),
             members,
             candidates,
             history: Vec::new(),
@@ -124,7 +124,7 @@ impl Ring {
     pub fn check_next(&self, next: &Epoch) -> Result<(), PlanError> {
         let own = &self.layout.state().epoch;
         let (epoch, next_epoch) = (own.number, next.number);
-        match (own.turn() == next.after, epoch == next_epoch) {
+        match (own.revision() == next.after, epoch == next_epoch) {
             // A bucket may be created at any time.
             (true, true) => Ok(()),
             (true, false) => self.check_settled(),
@@ -172,9 +172,9 @@ impl Ring {
     }
 
     /// The addresses that a member has published, or those of the current layout.
-    fn planned(&self, member: &ListedMember) -> Option<Member> {
+    fn planned(&self, member: &ListedMember) -> Option<LayoutMember> {
         let published = member.published.as_ref().map(|own| &own.profile);
-        let published = published.map(|profile| Member {
+        let published = published.map(|profile| LayoutMember {
             node: member.node,
             client: profile.client.clone(),
             bridge: profile.bridge.clone(),
@@ -258,7 +258,7 @@ mod tests {
 
     use super::*;
     use crate::bucket::Bucket;
-    use crate::layout::{Layout, Turn};
+    use crate::layout::{Layout, Revision};
     use crate::membership::MemberState;
 
     fn list(states: &[MemberState]) -> MemberList {
@@ -271,7 +271,7 @@ mod tests {
 
     /// Some members, and a bucket with n = 3.
     fn ring_of(members: u64) -> Ring {
-        let member = |node| Member {
+        let member = |node| LayoutMember {
             node: NodeId(node),
             client: String::new(),
             bridge: String::new(),
@@ -357,7 +357,7 @@ mod tests {
         let check = |ring: &Ring, number| {
             let members = Vec::new();
             ring.check_next(&Epoch {
-                after: Turn {
+                after: Revision {
                     epoch: number - 1,
                     metadata: 0,
                 },

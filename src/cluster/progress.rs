@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::layout::{Turn, View};
+use crate::layout::{Revision, View};
 
 /// How far a node has come with the changes of the layout.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -14,7 +14,7 @@ pub struct Progress {
     /// The newest epoch that it has confirmed as an old member: it can't cancel that change any more.
     pub confirmed: u64,
     /// The newest settled epoch in which it has handed on all records of slices that it does not own.
-    pub handed_on: u64,
+    pub drained_epoch: u64,
     /// The lineage of its layout.
     pub lineage: u64,
     /// The revision of its cluster metadata.
@@ -23,8 +23,8 @@ pub struct Progress {
 
 impl Progress {
     /// The turn of the layout that the node has saved.
-    pub fn turn(&self) -> Turn {
-        Turn {
+    pub fn revision(&self) -> Revision {
+        Revision {
             epoch: self.view.epoch,
             metadata: self.metadata,
         }

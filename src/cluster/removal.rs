@@ -154,7 +154,7 @@ mod tests {
         let (mut list, mut members) = (MemberList::default(), Vec::new());
         for (node, state) in (1..).map(NodeId).zip(states) {
             list.merge(Member::new(node, *state));
-            members.push(layout::Member {
+            members.push(layout::LayoutMember {
                 node,
                 client: String::new(),
                 bridge: String::new(),

@@ -13,7 +13,8 @@ impl Ring {
         (local, removed): (NodeId, NodeId),
         is_connected: impl Fn(NodeId) -> bool,
     ) -> NodeId {
-        let follows = |progress: &Progress| progress.turn() >= self.layout.state().epoch.turn();
+        let follows =
+            |progress: &Progress| progress.revision() >= self.layout.state().epoch.revision();
         let is_ready =
             |node| is_connected(node) && reports.progress.get(&node).is_some_and(follows);
         let mut up = self.up_beside(reports, removed);
@@ -35,11 +36,11 @@ mod tests {
 
     use super::*;
     use crate::bucket::Bucket;
-    use crate::layout::{Layout, Member};
+    use crate::layout::{Layout, LayoutMember};
 
     /// The checker that node 3 of four chooses for the removal of node 4.
     fn checker(change: impl FnOnce(&mut Reports), is_connected: impl Fn(NodeId) -> bool) -> u64 {
-        let member = |node| Member {
+        let member = |node| LayoutMember {
             node: NodeId(node),
             client: String::new(),
             bridge: String::new(),

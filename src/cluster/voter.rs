@@ -1,11 +1,11 @@
 //! The rules by which a node votes on the next layout, on top of those of a Paxos acceptor (REPLICATION.md, section 9).
 
 use crate::layout::paxos::{Ballot, Promise, Refused, Unsaved, Vote};
-use crate::layout::{Epoch, Layout, Phase, Turn, View};
-use crate::transfer::StoreMark;
+use crate::layout::{Epoch, Layout, Phase, Revision, View};
+use crate::transfer::StoreState;
 
 /// The newest vote of a node, with the revision of the layout before the one that it is for.
-pub type EpochVote = (Turn, Vote<Epoch>);
+pub type EpochVote = (Revision, Vote<Epoch>);
 
 /// The state that a vote depends on.
 #[derive(Clone, Copy, Debug)]
@@ -14,7 +14,7 @@ pub struct Voter<'a> {
     pub newest: &'a Epoch,
     /// The layout that the node follows.
     pub layout: &'a Layout,
-    pub store: &'a StoreMark,
+    pub store: &'a StoreState,
     pub vote: &'a EpochVote,
 }
 
@@ -22,7 +22,7 @@ impl Voter<'_> {
     /// Phase 1 of Paxos. The vote has to be saved before the reply is sent.
     pub fn prepare(
         self,
-        after: Turn,
+        after: Revision,
         ballot: Ballot,
     ) -> Result<Unsaved<Epoch, Promise<Epoch>>, Refused> {
         self.vote_after(after, ballot)?.promise(ballot)
@@ -31,30 +31,30 @@ impl Voter<'_> {
     /// Phase 2 of Paxos. One layout change is open at a time, but the metadata may change meanwhile.
     pub fn accept(self, next: Epoch, ballot: Ballot) -> Result<Unsaved<Epoch, Ballot>, Refused> {
         let View { epoch, phase } = self.layout.view();
-        if next.number != epoch && phase != Phase::Settled {
-            return unfit(format!(
+        if next.number != epoch && phase != Phase::Stable {
+            return rejected(format!(
                 "the change to epoch {epoch} is still under way ({phase})"
             ));
         }
         self.vote_after(next.after, ballot)?.accept(ballot, next)
     }
 
-    fn vote_after(self, turn: Turn, ballot: Ballot) -> Result<Vote<Epoch>, Refused> {
-        let own = self.newest.turn();
-        if own != turn {
-            return unfit(format!("it follows {own}"));
+    fn vote_after(self, revision: Revision, ballot: Ballot) -> Result<Vote<Epoch>, Refused> {
+        let own = self.newest.revision();
+        if own != revision {
+            return rejected(format!("it follows {own}"));
         }
         if self.store.is_behind(self.layout) {
-            return unfit("its store is new, and has not heard of the newest epoch".to_owned());
+            return rejected("its store is new, and has not heard of the newest epoch".to_owned());
         }
         // A rebuilt store does not know on which revisions of an epoch it has voted.
         let may_have_lost_vote =
-            self.store.lost_vote_after == turn.epoch || !self.store.is_complete;
+            self.store.lost_vote_after == revision.epoch || !self.store.is_complete;
         if may_have_lost_vote && !ballot.is_of_all() {
-            return Err(Refused::Forgetful);
+            return Err(Refused::VoteLost);
         }
         match self.vote {
-            (voted, vote) if *voted == turn => Ok(vote.clone()),
+            (voted, vote) if *voted == revision => Ok(vote.clone()),
             _ => Ok(Vote::default()),
         }
     }
@@ -65,7 +65,7 @@ impl Voter<'_> {
         let (voted, vote) = self.vote;
         let is_voter = *voted == epoch.after;
         let is_last_vote =
-            self.newest.turn() == epoch.after && is_voter && !vote.is_outpaced(ballot);
+            self.newest.revision() == epoch.after && is_voter && !vote.is_preempted(ballot);
         if self.newest.lineage != epoch.lineage && !is_last_vote {
             return Err("commit superseded by a newer proposal: check `cluster plan` and retry");
         }
@@ -78,6 +78,6 @@ impl Voter<'_> {
     }
 }
 
-fn unfit<T>(cause: String) -> Result<T, Refused> {
-    Err(Refused::Unfit { cause })
+fn rejected<T>(cause: String) -> Result<T, Refused> {
+    Err(Refused::Rejected { cause })
 }

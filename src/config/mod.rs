@@ -29,8 +29,8 @@ pub use memory::{MemoryBudget, MemoryError, MemoryParts};
 pub use overlay::setting_from_text;
 pub use rules::Rule;
 pub use sections::{
-    ClusterSection, Config, CoordinationSection, LinksSection, ListenSection, LwwSection, Member,
-    MemorySection, NodeSection, ReadFanout, RepairSection, RingSection, StorageKind,
+    ClusterSection, Config, CoordinationSection, FoundingMember, LinksSection, ListenSection,
+    LwwSection, MemorySection, NodeSection, ReadFanout, RepairSection, RingSection, StorageKind,
     StorageSection, SupervisionSection,
 };
 pub use text_settings::settings_of_extension;
@@ -53,12 +53,12 @@ impl Config {
     }
 
     /// This node's entry, if it is a founding member.
-    pub fn member(&self) -> Option<&Member> {
+    pub fn member(&self) -> Option<&FoundingMember> {
         self.cluster.members.iter().find(|m| m.id == self.node.id)
     }
 
     /// Every founding member but this node.
-    pub fn peers(&self) -> impl Iterator<Item = &Member> {
+    pub fn peers(&self) -> impl Iterator<Item = &FoundingMember> {
         let own = self.node.id;
         self.cluster.members.iter().filter(move |m| m.id != own)
     }

@@ -116,8 +116,8 @@ pub(super) const RULES: [(&str, Rule); 45] = [
     ("storage.kind", Rule::OneOf(&["rocksdb", "memory"])),
     ("storage.reserve_bytes", Rule::Between(0, DISK_BYTES_MAX)),
     ("repair.hint_round_ms", Rule::Between(1, TIME_MS_MAX)),
-    ("repair.compare_round_ms", Rule::Between(1, TIME_MS_MAX)),
-    ("repair.write_life_ms", Rule::Between(1, TIME_MS_MAX)),
+    ("repair.interval_ms", Rule::Between(1, TIME_MS_MAX)),
+    ("repair.max_write_age_ms", Rule::Between(1, TIME_MS_MAX)),
     (
         "repair.scrub_bytes_per_second",
         Rule::Between(1, DISK_BYTES_MAX),
@@ -128,7 +128,7 @@ pub(super) const RULES: [(&str, Rule); 45] = [
     ),
     ("repair.hint_bytes_max", Rule::Between(0, DISK_BYTES_MAX)),
     ("repair.slow_request_ms", Rule::Between(1, TIME_MS_MAX)),
-    ("repair.move_rest_factor", Rule::Between(0, 100)),
+    ("repair.rebalance_delay_factor", Rule::Between(0, 100)),
     ("lww.max_offset_ms", Rule::Between(1, TIME_MS_MAX)),
     ("supervision.restarts_max", Rule::Between(0, 1_000_000)),
     (

@@ -76,13 +76,13 @@ pub struct ClusterSection {
     #[serde(deserialize_with = "hex::secret")]
     pub secret: ContextSecret,
     /// The founding members.
-    pub members: Vec<Member>,
+    pub members: Vec<FoundingMember>,
 }
 
 /// A founding member of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Member {
+pub struct FoundingMember {
     /// Its id.
     pub id: NodeId,
     /// The address for clients, host:port.
@@ -220,15 +220,15 @@ pub struct RepairSection {
     /// The most bytes of hints for all owners together.
     pub hint_bytes_max: u64,
     /// The time between two comparisons with another owner.
-    pub compare_round_ms: u32,
+    pub interval_ms: u32,
     /// The longest life of an attempt of a write.
-    pub write_life_ms: u32,
+    pub max_write_age_ms: u32,
     /// The rate at which all records are read again.
     pub scrub_bytes_per_second: u64,
     /// The wait of a client that slows repairs down.
     pub slow_request_ms: u32,
     /// The rests of a planned move beside clients, against those of a rebuild.
-    pub move_rest_factor: u32,
+    pub rebalance_delay_factor: u32,
 }
 
 /// The timestamps of last-writer-wins buckets.

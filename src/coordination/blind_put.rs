@@ -29,7 +29,7 @@ impl<C> Common<C> {
             return;
         };
         let request = write.request;
-        let retried = found.written_by(request).is_some() || found.ghosts().contains(request);
+        let retried = found.written_by(request).is_some() || found.dedup_ids().contains(request);
         write.key_exists = found.siblings() > 0 && !retried;
         let value_len = write.value.as_ref().map_or(0, |(value, _)| value.len());
         let (target, times) = (self.target.clone(), (self.started, self.deadline));

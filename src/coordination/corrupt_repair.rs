@@ -21,7 +21,11 @@ pub(super) struct CorruptRepair {
 impl CorruptRepair {
     pub(super) fn start<C>(step: &mut Step<'_, C>) -> Self {
         // Those that still copy the slice lack records.
-        let others = step.common.seats.readers().without(step.common.corrupt);
+        let others = step
+            .common
+            .replica_set
+            .readers()
+            .without(step.common.corrupt);
         for place in others.iter() {
             // An owner that can't be asked has not replied; the count at the end tells.
             let _asked = step.send_get(place, None);
@@ -75,7 +79,7 @@ impl CorruptRepair {
         let owners = target.placement.readers_and_lost();
         let w = target.bucket.w.least(owners);
         let readers = target.readers().len();
-        let corrupt_readers = step.common.corrupt.and(step.common.seats.readers());
+        let corrupt_readers = step.common.corrupt.and(step.common.replica_set.readers());
         // An owner of the other epoch may have acknowledged a write that only its coordinator has so far. So it needs
         // all readers, and waits until those are repaired.
         let (repaired, needed) = match corrupt_readers.is_empty() {

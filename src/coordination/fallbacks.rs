@@ -15,7 +15,7 @@ impl<C> Step<'_, C> {
     /// Lets the node of a write stand in for an owner if it owns no copy itself: for the first that is
     /// down, or else for the last. Returns its place.
     pub(super) fn take_place_of_a_writer(&mut self) -> Option<usize> {
-        let last = self.common.seats.owners().iter().last();
+        let last = self.common.replica_set.owners().iter().last();
         self.take_local_place(last)
     }
 
@@ -26,8 +26,8 @@ impl<C> Step<'_, C> {
 
     fn take_local_place(&mut self, otherwise: Option<usize>) -> Option<usize> {
         let local = self.local_place()?;
-        if !self.common.seats.is_owner(local) {
-            let mut owners = self.common.seats.owners().iter();
+        if !self.common.replica_set.is_owner(local) {
+            let mut owners = self.common.replica_set.owners().iter();
             let down = owners.find(|owner| self.is_down(*owner));
             self.stand_in(local, down.or(otherwise)?);
         }
@@ -55,7 +55,7 @@ impl<C> Step<'_, C> {
     /// Owners that have a request in flight and are silent.
     pub(super) fn stuck(&self) -> Places {
         let in_flight = self.common.puts.or(self.common.gets);
-        let mut stuck = in_flight.and(self.common.seats.owners());
+        let mut stuck = in_flight.and(self.common.replica_set.owners());
         let others = stuck.iter().filter(|owner| !self.is_down(*owner));
         others.for_each(|owner| _ = stuck.remove(owner));
         stuck
@@ -63,21 +63,25 @@ impl<C> Step<'_, C> {
 
     fn next_fallback(&self) -> Option<usize> {
         let reachable = |place: &usize| {
-            let node = self.common.seats.node(*place);
+            let node = self.common.replica_set.node(*place);
             self.peers.check_replica(node).is_ok()
         };
-        self.common.seats.unused_fallbacks().iter().find(reachable)
+        self.common
+            .replica_set
+            .unused_fallbacks()
+            .iter()
+            .find(reachable)
     }
 
     fn is_down(&self, place: usize) -> bool {
-        let node = self.common.seats.node(place);
+        let node = self.common.replica_set.node(place);
         let checked = self.peers.check_replica(node);
         !self.is_local(place) && matches!(checked, Err(NoCredit::Down | NoCredit::Silent))
     }
 
     fn stand_in(&mut self, fallback: usize, owner: usize) {
-        self.common.seats.stand_in(fallback, owner);
-        let owner = self.common.seats.node(owner);
+        self.common.replica_set.stand_in(fallback, owner);
+        let owner = self.common.replica_set.node(owner);
         self.note(fallback, || ExplainStep::StandsInFor(owner));
     }
 }

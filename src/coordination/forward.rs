@@ -3,7 +3,7 @@
 
 use super::effect::Effect;
 use super::peers::NoCredit;
-use super::request::{Demand, EncodedRequest};
+use super::request::{EncodedRequest, KeyRequest};
 use super::step::Step;
 use crate::message::client::{ClientReply, RequestError};
 use crate::message::replica::ForwardItem;
@@ -31,10 +31,14 @@ pub(super) struct Forwarding {
 }
 
 impl Forwarding {
-    pub(super) fn start<C>(demand: &Demand, repeated: bool, step: &mut Step<'_, C>) -> Self {
+    pub(super) fn start<C>(
+        key_request: &KeyRequest,
+        repeated: bool,
+        step: &mut Step<'_, C>,
+    ) -> Self {
         let mut forward = Self {
-            request: demand.encoded(),
-            is_write: demand.is_write(),
+            request: key_request.encoded(),
+            is_write: key_request.is_write(),
             repeated,
             tried: Places::default(),
             in_flight: Places::default(),
@@ -94,7 +98,7 @@ impl Forwarding {
 
     /// Removes an owner from those that have the request. Returns false if it was not among them.
     fn ended<C>(&mut self, owner: NodeId, step: &Step<'_, C>) -> bool {
-        let place = step.common.seats.place(owner);
+        let place = step.common.replica_set.place(owner);
         place.is_some_and(|place| self.in_flight.remove(place))
     }
 
@@ -152,11 +156,11 @@ impl Forwarding {
     /// several.
     fn next_owner<C>(&self, step: &Step<'_, C>) -> Option<usize> {
         let rank = |place: &usize| {
-            let owner = step.common.seats.node(*place);
+            let owner = step.common.replica_set.node(*place);
             let (state, latency) = step.peers.detector.rank(owner, step.now);
-            (state, !step.common.seats.is_near(*place), latency)
+            (state, !step.common.replica_set.is_near(*place), latency)
         };
-        let untried = step.common.seats.readers().without(self.tried);
+        let untried = step.common.replica_set.readers().without(self.tried);
         untried.iter().min_by_key(rank)
     }
 
@@ -172,14 +176,18 @@ impl Forwarding {
         if !allowed || owners_up || self.credits_spent {
             return false;
         }
-        let fallbacks = step.common.seats.unused_fallbacks().without(self.tried);
+        let fallbacks = step
+            .common
+            .replica_set
+            .unused_fallbacks()
+            .without(self.tried);
         let mut others = fallbacks.iter();
         others.any(|place| !step.is_local(place) && self.send(place, step))
     }
 
     fn send<C>(&mut self, place: usize, step: &mut Step<'_, C>) -> bool {
         self.tried.insert(place);
-        let owner = step.common.seats.node(place);
+        let owner = step.common.replica_set.node(place);
         let len = self.request.body.len();
         if let Err(reason) = step.peers.take_forward(owner, len, step.now) {
             self.credits_spent |= reason == NoCredit::Spent;
@@ -213,7 +221,7 @@ fn no_owner_up<C>(step: &Step<'_, C>) -> RequestError {
     RequestError::OwnersDown {
         required: 1,
         up: 0,
-        owners: step.common.seats.readers().len(),
+        owners: step.common.replica_set.readers().len(),
     }
 }
 

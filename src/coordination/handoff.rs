@@ -176,7 +176,7 @@ impl Handoff {
     /// Reads what the owners have, all of them.
     fn ask_owners<C>(&mut self, step: &mut Step<'_, C>) -> Result<(), ReplicaError> {
         self.merge = Some(Box::default());
-        let mut owners = step.common.seats.owners().iter();
+        let mut owners = step.common.replica_set.owners().iter();
         owners.try_for_each(|owner| step.send_get(owner, None))
     }
 
@@ -212,19 +212,19 @@ impl Handoff {
             self.is_known(&record) || failpoints::is_planted(PlantedBug::RetireByTheLayout);
         if self.is_for_no_owner(step) && is_known {
             self.sent = Some(record);
-            let mut owners = nodes_in(step.common.seats.owners(), step);
+            let mut owners = nodes_in(step.common.replica_set.owners(), step);
             owners.push(self.owner);
             self.conclude_as(owners, Places::default(), step);
             return Ok(());
         }
         let mut others = match is_on_fallback(step) {
-            true => step.common.seats.owners(),
+            true => step.common.replica_set.owners(),
             false => Places::default(),
         };
-        let seats = &step.common.seats;
-        let owner = seats
+        let replica_set = &step.common.replica_set;
+        let owner = replica_set
             .place(self.owner)
-            .filter(|place| seats.is_owner(*place));
+            .filter(|place| replica_set.is_owner(*place));
         if let Some(owner) = owner {
             others.remove(owner);
             Self::send_to(owner, &record, step)?;
@@ -256,9 +256,9 @@ impl Handoff {
 
     /// Whether the layout has given the key to others since this node got the record.
     fn is_for_no_owner<C>(&self, step: &Step<'_, C>) -> bool {
-        let seats = &step.common.seats;
-        let owner = seats.place(self.owner);
-        owner.is_none_or(|owner| !seats.is_owner(owner))
+        let replica_set = &step.common.replica_set;
+        let owner = replica_set.place(self.owner);
+        owner.is_none_or(|owner| !replica_set.is_owner(owner))
     }
 
     fn send_to<C>(
@@ -266,7 +266,7 @@ impl Handoff {
         record: &Bytes,
         step: &mut Step<'_, C>,
     ) -> Result<(), ReplicaError> {
-        let node = step.common.seats.node(place);
+        let node = step.common.replica_set.node(place);
         if !step.peers.has_room_for_background(node) {
             step.counters.overloads.background += 1;
             return Err(ReplicaError::CreditsSpent);
@@ -311,7 +311,7 @@ impl Handoff {
             return finish(last, step);
         }
         let missed_by = match is_on_fallback(step) {
-            true => step.common.seats.owners().without(self.held_by),
+            true => step.common.replica_set.owners().without(self.held_by),
             false => Places::default(),
         };
         let mut held_by = nodes_in(self.held_by, step);
@@ -353,11 +353,13 @@ fn finish<C>(outcome: Result<(), ReplicaError>, step: &mut Step<'_, C>) {
 }
 
 fn nodes_in<C>(places: Places, step: &Step<'_, C>) -> Vec<NodeId> {
-    let nodes = places.iter().map(|place| step.common.seats.node(place));
+    let nodes = places
+        .iter()
+        .map(|place| step.common.replica_set.node(place));
     nodes.collect()
 }
 
 fn is_on_fallback<C>(step: &Step<'_, C>) -> bool {
     let local = step.local_place();
-    local.is_none_or(|local| !step.common.seats.is_owner(local))
+    local.is_none_or(|local| !step.common.replica_set.is_owner(local))
 }

@@ -30,7 +30,7 @@ impl Hinting {
         let owners = self
             .missed
             .iter()
-            .map(|place| step.common.seats.node(place));
+            .map(|place| step.common.replica_set.node(place));
         let owners = owners.collect();
         step.execute(Action::RecordHints(owners));
     }

@@ -16,7 +16,7 @@ use super::request::ClientRequest;
 use super::slab::Slab;
 use super::step::{Common, Step};
 use super::write::Write;
-use super::{Demand, explaining};
+use super::{KeyRequest, explaining};
 use crate::clock_offset::ClockOffsets;
 use crate::counters::CoordinatorCounters;
 use crate::failure::Health;
@@ -349,7 +349,7 @@ impl<C> Coordinator<C> {
         if common.deadline <= now
             && let Some(client) = common.client.take()
         {
-            let none = common.seats.track_write(&common.quorum).tally();
+            let none = common.replica_set.track_write(&common.quorum).tally();
             let late = common.timed_out(none, now);
             return effects.push(Effect::Reply(client, Err(late)));
         }
@@ -372,7 +372,7 @@ impl<C> Coordinator<C> {
             work,
         } = plan;
         let view = self.ring.layout().view();
-        let explain = options(&request.demand).explain.then(|| {
+        let explain = options(&request.key_request).explain.then(|| {
             let required = work.required_by_zone(&target, &quorum);
             explaining::begin(self.node, request.forwarded_by, &target, view, required)
         });
@@ -380,18 +380,19 @@ impl<C> Coordinator<C> {
         let common = Common {
             explain,
             needs_silent,
-            held: request.demand.len(),
+            held: request.key_request.len(),
             ..Common::new(request.client, kind, target, view, quorum, times)
         };
-        let (demand, repeated) = (request.demand, request.repeated);
+        let (key_request, repeated) = (request.key_request, request.repeated);
         self.insert(common, now, effects, |step| match work {
             Work::Read(seen) => {
-                let notfound_ok = matches!(&demand, Demand::Get(get) if get.options.notfound_ok);
+                let notfound_ok =
+                    matches!(&key_request, KeyRequest::Get(get) if get.options.notfound_ok);
                 State::Read(Box::new(Read::start(seen.history, notfound_ok, step)))
             }
             Work::Write(write) => State::Write(Write::start(write, repeated, step)),
             Work::BlindPut(put) => State::Read(Box::new(Read::start_for(put, step))),
-            Work::Forward => State::Forward(Forwarding::start(&demand, repeated, step)),
+            Work::Forward => State::Forward(Forwarding::start(&key_request, repeated, step)),
         });
     }
 }

@@ -40,7 +40,7 @@ impl<C> Operation<C> {
     /// Whether the end of a peer's link concerns it.
     pub(super) fn involves(&self, peer: NodeId) -> bool {
         let in_flight = self.common.puts.or(self.common.gets);
-        let place = self.common.seats.place(peer);
+        let place = self.common.replica_set.place(peer);
         matches!(self.state, State::Forward(_))
             || place.is_some_and(|place| in_flight.contains(place))
     }
@@ -66,12 +66,12 @@ impl State {
         reply: ReplicaReply,
         step: &mut Step<'_, C>,
     ) {
-        let Some(place) = step.common.seats.place(from) else {
+        let Some(place) = step.common.replica_set.place(from) else {
             return;
         };
         // A record that is found corrupt during a repair is left to the next operation that meets it:
         // the other owners may have replied before.
-        let of_owner = step.common.seats.is_owner(place);
+        let of_owner = step.common.replica_set.is_owner(place);
         if of_owner && is_corrupt(&reply) && !matches!(self, Self::CorruptRepair(_)) {
             step.common.corrupt.insert(place);
         }

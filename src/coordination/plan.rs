@@ -1,7 +1,7 @@
 //! The plan of a request, and all checks that can refuse it before it has any effect.
 
 use super::machine::Coordinator;
-use super::request::{ClientRequest, Demand};
+use super::request::{ClientRequest, KeyRequest};
 use crate::failpoints::{self, PlantedBug};
 use crate::limits::{ATTRIBUTES_LEN_MAX, OPERATION_BYTES_MAX, OPERATIONS_MAX};
 use crate::message::client::{Delete, Get, Put, QuorumOptions, RequestError};
@@ -83,11 +83,11 @@ impl Work {
 }
 
 /// The options that apply to the request.
-pub(super) fn options(demand: &Demand) -> QuorumOptions {
-    match demand {
-        Demand::Get(get) => get.options.for_read(),
-        Demand::Put(put) => put.options.for_write(),
-        Demand::Delete(delete) => delete.options.for_write(),
+pub(super) fn options(key_request: &KeyRequest) -> QuorumOptions {
+    match key_request {
+        KeyRequest::Get(get) => get.options.for_read(),
+        KeyRequest::Put(put) => put.options.for_write(),
+        KeyRequest::Delete(delete) => delete.options.for_write(),
     }
 }
 
@@ -99,14 +99,14 @@ impl<C> Coordinator<C> {
         now: Moment,
         wall: WallTime,
     ) -> Result<Plan, RequestError> {
-        let demand = &request.demand;
-        let mut target = self.ring.locate(demand.bucket(), demand.key())?;
+        let key_request = &request.key_request;
+        let mut target = self.ring.locate(key_request.bucket(), key_request.key())?;
         let full = self.operations.len() >= OPERATIONS_MAX
-            || self.held + demand.len() > OPERATION_BYTES_MAX;
+            || self.held + key_request.len() > OPERATION_BYTES_MAX;
         if full {
             return Err(RequestError::overloaded());
         }
-        let quorum = target.quorum(&options(demand))?;
+        let quorum = target.quorum(&options(key_request))?;
         // The client's node has forwarded the request if this one is another.
         let node = request.forwarded_by.unwrap_or(self.node);
         target.zones = self.zones(&target, &quorum, node);
@@ -125,7 +125,7 @@ impl<C> Coordinator<C> {
             || forwarded && target.owners().contains(&self.node);
         if is_owner || self.is_in_charge(&target, work.allows_fallbacks(&quorum), forwarded) {
             let needs_silent = self.check_quorum(&target, &work, &quorum)?;
-            if matches!(demand, Demand::Put(_)) {
+            if matches!(key_request, KeyRequest::Put(_)) {
                 self.check_disks(&target, &quorum)?;
             }
             if matches!(work, Work::Write(_)) && target.bucket.conflict == ConflictRule::Lww {
@@ -185,10 +185,12 @@ impl<C> Coordinator<C> {
         target: &Target,
         wall: WallTime,
     ) -> Result<Work, RequestError> {
-        let mut write = match &request.demand {
-            Demand::Get(Get { context, .. }) => return Ok(Work::Read(self.open(context, target)?)),
-            Demand::Put(put) => self.put(put, target, wall)?,
-            Demand::Delete(delete) => self.delete(delete, target, wall)?,
+        let mut write = match &request.key_request {
+            KeyRequest::Get(Get { context, .. }) => {
+                return Ok(Work::Read(self.open(context, target)?));
+            }
+            KeyRequest::Put(put) => self.put(put, target, wall)?,
+            KeyRequest::Delete(delete) => self.delete(delete, target, wall)?,
         };
         // In last-writer-wins buckets timestamps decide, so retries need no marking.
         write.repeated = request.repeated && target.bucket.conflict != ConflictRule::Lww;

@@ -52,7 +52,7 @@ enum Proof {
 impl Read {
     pub(super) fn start<C>(seen: History, notfound_ok: bool, step: &mut Step<'_, C>) -> Self {
         let mut read = Self {
-            tracker: step.common.seats.track_read(&step.common.quorum),
+            tracker: step.common.replica_set.track_read(&step.common.quorum),
             seen,
             notfound_ok,
             proof: Proof::Idle,
@@ -68,7 +68,7 @@ impl Read {
         };
         match step.take_place_of_a_reader() {
             Some(local) => {
-                step.common.seats.expect(local, &mut read.tracker);
+                step.common.replica_set.expect(local, &mut read.tracker);
                 read.asked.insert(local);
                 step.read_locally(local, Action::ReadWithLeaf);
             }
@@ -132,7 +132,7 @@ impl Read {
         }
         self.hedged = true;
         for place in step.common.gets.iter() {
-            let owner = step.common.seats.node(place);
+            let owner = step.common.replica_set.node(place);
             step.peers.detector.read_is_late(owner, step.now);
         }
         for place in self.unasked().iter() {
@@ -162,7 +162,7 @@ impl Read {
         let local = step.is_local(place);
         if !local {
             step.p95.observe(step.now.since(step.common.started));
-            let owner = step.common.seats.node(place);
+            let owner = step.common.replica_set.node(place);
             let latency = self.stopwatch.latency(place, step.now);
             let detector = &mut step.peers.detector;
             detector.read(owner, latency, !self.hedged, step.now);
@@ -181,7 +181,9 @@ impl Read {
             let digest = self.merge.compare_with(place);
             self.summary = digest.map(|digest| Summary { digest, leaf });
         }
-        step.common.seats.acknowledge(place, &mut self.tracker);
+        step.common
+            .replica_set
+            .acknowledge(place, &mut self.tracker);
         if step.common.is_answered() {
             return self.repair_late(step);
         }
@@ -205,7 +207,7 @@ impl Read {
             self.proof = Proof::Idle;
         }
         step.note_failure(place, error);
-        step.common.seats.fail(place, &mut self.tracker);
+        step.common.replica_set.fail(place, &mut self.tracker);
         if step.common.is_answered() {
             return self.repair_late(step);
         }
@@ -224,7 +226,7 @@ impl Read {
     fn ask_enough<C>(&mut self, step: &mut Step<'_, C>) {
         let all = step.options.read_fanout == ReadFanout::All;
         for worst in [PeerState::Up, PeerState::Slow, PeerState::Down] {
-            for place in step.common.seats.nearest_first(self.unasked()) {
+            for place in step.common.replica_set.nearest_first(self.unasked()) {
                 let lacking = self.lacking(Places::default(), step);
                 if !all && lacking.is_empty() {
                     return;
@@ -285,7 +287,7 @@ impl Read {
             Ok(()) if step.is_local(place) => {}
             Ok(()) => self.stopwatch.start(place, step.now),
             Err(error) => {
-                step.common.seats.fail(place, &mut self.tracker);
+                step.common.replica_set.fail(place, &mut self.tracker);
                 step.note_failure(place, error);
             }
         }
@@ -330,7 +332,7 @@ impl Read {
     /// Asks the local replica whether it has processed what the replies lack, and then other owners.
     fn prove<C>(&mut self, step: &mut Step<'_, C>) {
         let local = step.local_place().filter(|local| {
-            let is_owner = step.common.seats.is_owner(*local);
+            let is_owner = step.common.replica_set.is_owner(*local);
             is_owner && self.merge.has_replied(*local)
         });
         let lacking = self.merge.lacking(&self.seen);
@@ -360,11 +362,11 @@ impl Read {
     fn ask_on<C>(&mut self, step: &mut Step<'_, C>) {
         let in_flight = step.common.gets;
         // By zone, too: another one may know what the client has seen there.
-        self.ask_each(step.common.seats.readers().without(self.asked), step);
+        self.ask_each(step.common.replica_set.readers().without(self.asked), step);
         if step.common.gets == in_flight {
             self.ask_silent(step);
             if step.common.quorum.reads_from_fallbacks() {
-                let fallbacks = step.common.seats.first_fallbacks();
+                let fallbacks = step.common.replica_set.first_fallbacks();
                 self.ask_each(fallbacks.without(self.asked), step);
             }
         }
@@ -435,7 +437,7 @@ impl Read {
         if let Some(put) = self.blind_put.take() {
             return step.common.write_next(put, record);
         }
-        let mut owners = step.common.seats.owners().iter();
+        let mut owners = step.common.replica_set.owners().iter();
         let from_fallbacks = !owners.any(|owner| self.merge.has_replied(owner));
         let reply = reply_of(record, from_fallbacks, self.notfound_ok, step);
         step.reply(reply.map(ClientReply::Got));
@@ -445,7 +447,7 @@ impl Read {
 /// Whether an owner is asked now that those in better states than `worst` have been. An owner that is up
 /// waits for the second turn while its last read is late.
 fn is_next<C>(place: usize, worst: PeerState, step: &mut Step<'_, C>) -> bool {
-    let owner = step.common.seats.node(place);
+    let owner = step.common.replica_set.node(place);
     let detector = &mut step.peers.detector;
     match worst {
         PeerState::Up => detector.is_preferred(owner, step.now),

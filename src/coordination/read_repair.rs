@@ -20,7 +20,7 @@ impl ReadRepair {
     /// Whether too few owners may have the merge. While a slice moves, equal replies are not enough: the next read may ask
     /// the owners of the other epoch, and a put that has failed may be on none of those.
     pub(super) fn is_needed<C>(verdict: Verdict, merge: &ReadMerge, step: &Step<'_, C>) -> bool {
-        let moves = step.common.seats.are_joint() && step.common.is_monotonic();
+        let moves = step.common.replica_set.are_joint() && step.common.is_monotonic();
         verdict == Verdict::Differ || moves && !merge.record().history().is_empty()
     }
 
@@ -30,18 +30,18 @@ impl ReadRepair {
         merge: &mut ReadMerge,
         step: &mut Step<'_, C>,
     ) -> Self {
-        let (seats, quorum) = (&step.common.seats, step.common.quorum);
+        let (replica_set, quorum) = (&step.common.replica_set, step.common.quorum);
         let quorum = match verdict {
             Verdict::Agreed => quorum.writing_to_at_most(majority(step.common.target.bucket.n)),
             Verdict::Differ => quorum,
         };
         let mut repair = Self {
-            tracker: seats.track_repair(&quorum),
+            tracker: replica_set.track_repair(&quorum),
             tried: Places::default(),
         };
-        let replied = seats.in_use();
+        let replied = replica_set.in_use();
         let holders = replied.iter().filter(|place| merge.holds_merged(*place));
-        holders.for_each(|place| seats.acknowledge(place, &mut repair.tracker));
+        holders.for_each(|place| replica_set.acknowledge(place, &mut repair.tracker));
         for place in stale(merge, step).iter() {
             step.note(place, || ExplainStep::Stale);
             repair.send(place, merge, step);
@@ -62,7 +62,9 @@ impl ReadRepair {
 
     /// Counts a replica that has the merged record already.
     pub(super) fn acknowledge<C>(&mut self, place: usize, step: &Step<'_, C>) {
-        step.common.seats.acknowledge(place, &mut self.tracker);
+        step.common
+            .replica_set
+            .acknowledge(place, &mut self.tracker);
     }
 
     /// Sends the record to fallbacks in place of owners that are silent.
@@ -98,9 +100,12 @@ impl ReadRepair {
         step: &mut Step<'_, C>,
     ) {
         if stored {
-            return step.common.seats.acknowledge(place, &mut self.tracker);
+            return step
+                .common
+                .replica_set
+                .acknowledge(place, &mut self.tracker);
         }
-        step.common.seats.fail(place, &mut self.tracker);
+        step.common.replica_set.fail(place, &mut self.tracker);
         if !step.common.is_answered() {
             self.widen(merge, step);
         }
@@ -116,27 +121,27 @@ impl ReadRepair {
 
     fn send<C>(&mut self, place: usize, merge: &mut ReadMerge, step: &mut Step<'_, C>) {
         self.tried.insert(place);
-        step.common.seats.expect(place, &mut self.tracker);
+        step.common.replica_set.expect(place, &mut self.tracker);
         if !send(place, merge, step) {
-            step.common.seats.fail(place, &mut self.tracker);
+            step.common.replica_set.fail(place, &mut self.tracker);
         }
     }
 
     /// Where the stale owners are too few to make W, others get the record too, each once, and then
     /// fallbacks.
     fn widen<C>(&mut self, merge: &mut ReadMerge, step: &mut Step<'_, C>) {
-        let untried = step.common.seats.in_use().without(self.tried);
+        let untried = step.common.replica_set.in_use().without(self.tried);
         let untried = untried.without(step.common.puts);
         for place in untried.without(step.common.corrupt).iter() {
             // While a slice moves most strict reads write back, and must not depend on one owner that may hang.
-            let lacking = match step.common.seats.are_joint() {
+            let lacking = match step.common.replica_set.are_joint() {
                 true => self.tracker.lacking(Places::default()),
                 false => self.tracker.lacking(step.common.puts),
             };
             if lacking.is_empty() {
                 return;
             }
-            let owner = step.common.seats.counts_for(place);
+            let owner = step.common.replica_set.counts_for(place);
             let helps = owner.is_some_and(|owner| lacking.contains(owner));
             if helps && !merge.holds_merged(place) {
                 self.send(place, merge, step);
@@ -168,7 +173,7 @@ impl ReadRepair {
 
 fn stale<C>(merge: &ReadMerge, step: &Step<'_, C>) -> Places {
     let mut stale = Places::default();
-    let places = step.common.seats.owners();
+    let places = step.common.replica_set.owners();
     let lacking = places.iter().filter(|place| merge.is_stale(*place));
     lacking.for_each(|place| stale.insert(place));
     stale

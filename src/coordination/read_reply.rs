@@ -20,7 +20,7 @@ pub(super) fn reply_of<C>(
     // A fallback has only the writes since the owners went down, so an unknown key may well exist.
     let is_unknown = record.history().is_empty();
     if is_unknown && from_fallbacks && !notfound_ok {
-        let owners = step.common.seats.readers().len();
+        let owners = step.common.replica_set.readers().len();
         return Err(RequestError::NoOwnerReplied { owners });
     }
     let context = if is_unknown {

@@ -10,7 +10,7 @@ use crate::time::Moment;
 
 /// A request for one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Demand {
+pub enum KeyRequest {
     /// Read it.
     Get(Get),
     /// Write it.
@@ -25,7 +25,7 @@ pub struct ClientRequest<C> {
     /// The reply handle.
     pub client: C,
     /// The request.
-    pub demand: Demand,
+    pub key_request: KeyRequest,
     /// The time at which the client stops waiting.
     pub deadline: Moment,
     /// Whether it may have been sent before, to any node.
@@ -48,21 +48,21 @@ impl<C> ClientRequest<C> {
     pub(super) fn kind(&self) -> Kind {
         match self.forwarded_by {
             Some(_) => Forward::KIND,
-            None => self.demand.kind(),
+            None => self.key_request.kind(),
         }
     }
 }
 
-impl Demand {
+impl KeyRequest {
     /// Decodes a client's request.
     pub fn decode(kind: Kind, body: &[u8]) -> Result<Self, RequestError> {
-        let demand = match kind {
+        let key_request = match kind {
             Get::KIND => decode(kind, body).map(Self::Get),
             Put::KIND => decode(kind, body).map(Self::Put),
             Delete::KIND => decode(kind, body).map(Self::Delete),
             Kind(kind) => return Err(RequestError::UnknownKind { kind }),
         };
-        demand.map_err(|error| RequestError::Malformed {
+        key_request.map_err(|error| RequestError::Malformed {
             kind: kind.0,
             cause: error.cause,
         })

@@ -11,7 +11,7 @@ use super::hinting::needs_a_hint;
 use super::latency::ObservedP95;
 use super::options::CoordinatorOptions;
 use super::peers::{NoCredit, Peers};
-use super::seats::Seats;
+use super::replica_set::ReplicaSet;
 use crate::bucket::BucketDurability;
 use crate::counters::CoordinatorCounters;
 use crate::failpoints::{self, PlantedBug};
@@ -36,7 +36,7 @@ pub(super) struct Common<C> {
     pub(super) kind: Kind,
     pub(super) target: Target,
     /// Who replies for each place.
-    pub(super) seats: Seats,
+    pub(super) replica_set: ReplicaSet,
     /// The layout's view when the operation began: replies under a newer one don't count.
     pub(super) view: View,
     pub(super) quorum: Quorum,
@@ -92,7 +92,7 @@ impl<C> Common<C> {
         Self {
             client: Some(client),
             kind,
-            seats: Seats::of(&target),
+            replica_set: ReplicaSet::of(&target),
             target,
             view,
             quorum,
@@ -178,7 +178,8 @@ impl<C> Common<C> {
     pub(super) fn may_miss_a_retry(&self) -> bool {
         let bucket = &self.target.bucket;
         let is_minority = self.quorum.read_quorum() <= bucket.n / 2;
-        let is_partial = is_minority || self.quorum.r.is_by_zone() || self.seats.uses_fallbacks();
+        let is_partial =
+            is_minority || self.quorum.r.is_by_zone() || self.replica_set.uses_fallbacks();
         !bucket.durability.is_synced()
             || is_partial && !failpoints::is_planted(PlantedBug::NameNoIdAfterAWeakRead)
     }
@@ -197,20 +198,20 @@ impl<C> Common<C> {
 impl<C> Step<'_, C> {
     /// The place of this node.
     pub(super) fn local_place(&self) -> Option<usize> {
-        self.common.seats.place(self.node)
+        self.common.replica_set.place(self.node)
     }
 
     pub(super) fn is_local(&self, place: usize) -> bool {
-        self.common.seats.node(place) == self.node
+        self.common.replica_set.node(place) == self.node
     }
 
     /// The owner for which this node stands in.
     fn stands_in_for(&self) -> Option<NodeId> {
-        if !self.common.seats.uses_fallbacks() {
+        if !self.common.replica_set.uses_fallbacks() {
             return None;
         }
         let local = self.local_place()?;
-        self.common.seats.stands_in_for(local)
+        self.common.replica_set.stands_in_for(local)
     }
 
     /// Sends a record to an owner, or says why not.
@@ -243,7 +244,7 @@ impl<C> Step<'_, C> {
         if self.common.put_bytes == 0 {
             self.common.put_bytes = record.len();
         }
-        let owner = self.common.seats.node(place);
+        let owner = self.common.replica_set.node(place);
         self.take_credits(place, self.common.put_bytes)?;
         self.common.puts.insert(place);
         let item = ReplicaPutItem {
@@ -252,7 +253,7 @@ impl<C> Step<'_, C> {
             record,
             synced: self.common.durability() == Durability::Synced,
             repair,
-            stands_in_for: self.common.seats.stands_in_for(place),
+            stands_in_for: self.common.replica_set.stands_in_for(place),
         };
         self.effects.push(Effect::Put(owner, item));
         Ok(())
@@ -271,14 +272,14 @@ impl<C> Step<'_, C> {
             self.read_locally(place, Action::Read(summary));
             return Ok(());
         }
-        let owner = self.common.seats.node(place);
+        let owner = self.common.replica_set.node(place);
         self.take_credits(place, 0)?;
         self.common.gets.insert(place);
         let item = ReplicaGetItem {
             operation: self.id,
             address: self.common.address(),
             summary,
-            fallback: !self.common.seats.is_owner(place),
+            fallback: !self.common.replica_set.is_owner(place),
         };
         self.effects.push(Effect::Get(owner, item));
         Ok(())
@@ -291,7 +292,10 @@ impl<C> Step<'_, C> {
     }
 
     fn take_credits(&mut self, place: usize, bytes: usize) -> Result<(), ReplicaError> {
-        let (node, needs_silent) = (self.common.seats.node(place), self.common.needs_silent);
+        let (node, needs_silent) = (
+            self.common.replica_set.node(place),
+            self.common.needs_silent,
+        );
         let taken = self.peers.take_replica(node, bytes, self.now, needs_silent);
         match taken {
             Err(NoCredit::Silent) => self.common.passed_over.insert(place),
@@ -306,7 +310,7 @@ impl<C> Step<'_, C> {
     pub(super) fn turn_to_silent(&mut self) -> Places {
         self.common.needs_silent = true;
         let silent = std::mem::take(&mut self.common.passed_over);
-        silent.and(self.common.seats.owners())
+        silent.and(self.common.replica_set.owners())
     }
 
     /// Sends a command to this shard's own replica.
@@ -314,7 +318,7 @@ impl<C> Step<'_, C> {
         let target = &self.common.target;
         let durability = match (&action, target.bucket.durability, self.common.durability()) {
             // The local copy of a buffered write goes into the next group commit.
-            (Action::Write(_), _, Durability::Buffered) => Durability::Marked,
+            (Action::Write(_), _, Durability::Buffered) => Durability::SyncLater,
             (Action::Read(_) | Action::ReadWithLeaf, BucketDurability::Buffered, _) => {
                 Durability::Buffered
             }
@@ -336,7 +340,7 @@ impl<C> Step<'_, C> {
     pub(super) fn put_ended(&mut self, place: usize) -> bool {
         let expected = self.common.puts.remove(place);
         if expected && !self.is_local(place) {
-            let owner = self.common.seats.node(place);
+            let owner = self.common.replica_set.node(place);
             let bytes = self.common.put_bytes;
             self.peers.give_replica(owner, bytes, self.now);
         }
@@ -347,7 +351,7 @@ impl<C> Step<'_, C> {
     pub(super) fn get_ended(&mut self, place: usize) -> bool {
         let expected = self.common.gets.remove(place);
         if expected && !self.is_local(place) {
-            let owner = self.common.seats.node(place);
+            let owner = self.common.replica_set.node(place);
             self.peers.give_replica(owner, 0, self.now);
         }
         expected
@@ -376,7 +380,7 @@ impl<C> Step<'_, C> {
     /// Adds a line to the account of the operation, if the client asked for one. Only then the line is
     /// made.
     pub(super) fn note(&mut self, place: usize, line: impl FnOnce() -> ExplainStep) {
-        let node = self.common.seats.node(place);
+        let node = self.common.replica_set.node(place);
         let after = self.now.since(self.common.started);
         if let Some(explain) = &mut self.common.explain {
             explaining::note(explain, node, after, line());

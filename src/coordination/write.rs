@@ -31,11 +31,11 @@ impl Write {
     ) -> Self {
         let delete = write.value.is_none();
         let rank = Rank::new(&write, repeated);
-        let mut tracker = step.common.seats.track_write(&step.common.quorum);
+        let mut tracker = step.common.replica_set.track_write(&step.common.quorum);
         if let Some(place) = step.take_place_of_a_writer() {
             step.common.puts.insert(place);
             step.note(place, || ExplainStep::Asked);
-            step.common.seats.expect(place, &mut tracker);
+            step.common.replica_set.expect(place, &mut tracker);
         }
         step.execute(Action::Write(write));
         Self {
@@ -83,7 +83,7 @@ impl Write {
             return self.reply(step);
         }
         self.record = Some(prepared.record.clone());
-        let mut others = step.common.seats.owners();
+        let mut others = step.common.replica_set.owners();
         others.remove(local);
         for place in others.iter() {
             self.send(place, &prepared.record, step);
@@ -105,8 +105,8 @@ impl Write {
     /// a hint here.
     fn failed<C>(&mut self, place: usize, error: &ReplicaError, step: &mut Step<'_, C>) {
         step.note_failure(place, error);
-        step.common.seats.fail(place, &mut self.tracker);
-        let owner = step.common.seats.counts_for(place);
+        step.common.replica_set.fail(place, &mut self.tracker);
+        let owner = step.common.replica_set.counts_for(place);
         let Some(owner) = owner.filter(|owner| !step.is_local(*owner)) else {
             return;
         };
@@ -163,7 +163,9 @@ impl Write {
     ) {
         match outcome {
             Ok(()) => {
-                step.common.seats.acknowledge(place, &mut self.tracker);
+                step.common
+                    .replica_set
+                    .acknowledge(place, &mut self.tracker);
                 step.note(place, || ExplainStep::Stored);
             }
             // The local replica did not even queue it, and no other owner was asked.
@@ -184,7 +186,7 @@ impl Write {
             .filter(|local| !step.common.puts.contains(*local));
         if let Some(local) = local {
             step.note_failure(local, &ReplicaError::Corrupt);
-            step.common.seats.lose(local, &mut self.tracker);
+            step.common.replica_set.lose(local, &mut self.tracker);
             self.settle(step);
         }
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::{Closing, Forgetting, SliceClocks};
+use super::{GcRounds, OriginClosing, SliceClocks};
 use crate::layout::View;
 use crate::membership::MemberList;
 use crate::node::NodeId;
@@ -21,8 +21,8 @@ pub struct Collector {
     grace: Duration,
     /// The view and the peers for which the rounds hold.
     following: Option<(View, Vec<NodeId>)>,
-    pub rounds: Forgetting,
-    closing: Closing,
+    pub rounds: GcRounds,
+    closing: OriginClosing,
     awaited: BTreeSet<Origin>,
 }
 
@@ -44,8 +44,8 @@ impl Collector {
             node,
             grace,
             following: None,
-            rounds: Forgetting::new(grace, []),
-            closing: Closing::default(),
+            rounds: GcRounds::new(grace, []),
+            closing: OriginClosing::default(),
             awaited: BTreeSet::new(),
         }
     }
@@ -58,8 +58,8 @@ impl Collector {
         let has_changed = self.following != following;
         if has_changed {
             self.following = following;
-            self.rounds = Forgetting::new(self.grace, peers);
-            self.closing = Closing::default();
+            self.rounds = GcRounds::new(self.grace, peers);
+            self.closing = OriginClosing::default();
         }
         has_changed
     }

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! A clock covers what an owner has coordinated. It says nothing of the writes of a fallback, nor of those that
-//! their coordinator has lost with its power. Each step is a whole round of [`Forgetting`](super::Forgetting), which
+//! their coordinator has lost with its power. Each step is a whole round of [`GcRounds`](super::Forgetting), which
 //! begins with the life of a write: so no message from before one step is left in the next.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,14 +24,14 @@ const ROUNDS: u8 = 3;
 
 /// The origins that will be closed.
 #[derive(Debug, Default)]
-pub struct Closing {
+pub struct OriginClosing {
     /// The origins of this node's shards: another one may have lost a record since.
     own: Vec<Origin>,
     /// The rounds that each has passed.
     passed: BTreeMap<(SliceId, Origin), u8>,
 }
 
-impl Closing {
+impl OriginClosing {
     /// Takes an exchange: origins in use stay open, and so do those of slices of which the peer has records in place
     /// of an owner, or some that this node lacks.
     pub fn exchanged(&mut self, exchanged: &Exchanged) {
@@ -110,7 +110,7 @@ mod tests {
 
     /// The number of rounds until an origin is closed, of ten in which these slices pass.
     fn rounds(
-        closing: &mut Closing,
+        closing: &mut OriginClosing,
         origin: u64,
         exchanged: &Exchanged,
         passes: bool,
@@ -131,7 +131,7 @@ mod tests {
 
     #[test]
     fn an_origin_is_closed_after_three_rounds_in_which_nobody_uses_it() {
-        let mut closing = Closing::default();
+        let mut closing = OriginClosing::default();
         assert_eq!(rounds(&mut closing, 7, &exchanged(1, 2), true), Some(3));
         for in_use in [1, 2] {
             assert_eq!(rounds(&mut closing, in_use, &exchanged(1, 2), true), None);
@@ -142,7 +142,7 @@ mod tests {
     #[test]
     fn all_begins_again_when_this_node_may_have_lost_a_record() {
         let (mut closing, slices) = (
-            Closing::default(),
+            OriginClosing::default(),
             SliceClocks::from([(SLICE, Arc::default())]),
         );
         let awaited = BTreeSet::from([Origin(7)]);

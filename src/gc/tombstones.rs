@@ -27,9 +27,9 @@ pub use waits::KeptTombstone;
 
 /// The steps from a floor to what may be forgotten. A peer that is away holds them up.
 #[derive(Debug)]
-pub struct Forgetting {
+pub struct GcRounds {
     /// The longest time in which an attempt of a write, or a message with its record, is still taken.
-    write_life: Duration,
+    max_write_age: Duration,
     peers: BTreeSet<NodeId>,
     /// The last clocks of each peer.
     reported: BTreeMap<NodeId, SliceClocks>,
@@ -37,11 +37,11 @@ pub struct Forgetting {
     stands_in: BTreeMap<NodeId, BTreeSet<SliceId>>,
     /// The floors of the slices that have passed all steps so far.
     candidates: SliceClocks,
-    step: Step,
+    step: Stage,
 }
 
 #[derive(Debug)]
-enum Step {
+enum Stage {
     /// Attempts of the covered writes may be in flight.
     Aging(Moment),
     /// These peers have not said since which slices they hold records for.
@@ -50,16 +50,16 @@ enum Step {
     Exchanging(BTreeSet<NodeId>),
 }
 
-impl Forgetting {
+impl GcRounds {
     /// Nothing may be forgotten yet.
-    pub fn new(write_life: Duration, peers: impl IntoIterator<Item = NodeId>) -> Self {
+    pub fn new(max_write_age: Duration, peers: impl IntoIterator<Item = NodeId>) -> Self {
         Self {
-            write_life,
+            max_write_age,
             peers: peers.into_iter().collect(),
             reported: BTreeMap::new(),
             stands_in: BTreeMap::new(),
             candidates: SliceClocks::new(),
-            step: Step::Aging(Moment::default()),
+            step: Stage::Aging(Moment::default()),
         }
     }
 
@@ -72,30 +72,30 @@ impl Forgetting {
         exchanged: Exchanged,
         others: &dyn Fn(SliceId) -> Vec<NodeId>,
     ) -> Option<SliceClocks> {
-        let mut forgettable = None;
+        let mut gc_watermark = None;
         let ignores = [
             PlantedBug::ForgetWithoutTheAway,
             PlantedBug::ForgetByTime,
             PlantedBug::CloseWithoutTheAway,
         ];
         let ignores = ignores.into_iter().any(failpoints::is_planted);
-        if let Step::Aging(until) = self.step
+        if let Stage::Aging(until) = self.step
             && began >= until
             && !self.candidates.is_empty()
         {
-            self.step = Step::Asking(self.peers.clone());
+            self.step = Stage::Asking(self.peers.clone());
         }
         let candidates = &mut self.candidates;
         match &mut self.step {
-            Step::Aging(_) => {}
-            Step::Asking(left) => {
+            Stage::Aging(_) => {}
+            Stage::Asking(left) => {
                 candidates.retain(|slice, _| !exchanged.stands_in.contains(slice));
                 left.remove(&peer);
                 if left.is_empty() || ignores {
-                    self.step = Step::Exchanging(self.peers.clone());
+                    self.step = Stage::Exchanging(self.peers.clone());
                 }
             }
-            Step::Exchanging(left) => {
+            Stage::Exchanging(left) => {
                 let Exchanged {
                     clocks, complete, ..
                 } = &exchanged;
@@ -103,7 +103,7 @@ impl Forgetting {
                     .retain(|slice, _| !clocks.contains_key(slice) || complete.contains_key(slice));
                 left.remove(&peer);
                 if left.is_empty() || ignores {
-                    forgettable = Some(std::mem::take(candidates));
+                    gc_watermark = Some(std::mem::take(candidates));
                 }
             }
         }
@@ -111,20 +111,24 @@ impl Forgetting {
         self.stands_in.insert(peer, exchanged.stands_in);
         if self.candidates.is_empty() {
             self.candidates = floors(&exchanged.own, &self.reported, others);
-            self.step = Step::Aging(began.after(self.write_life));
+            self.step = Stage::Aging(began.after(self.max_write_age));
         }
-        forgettable
+        gc_watermark
     }
 }
 
 /// Whether a checked record may go.
-pub(crate) fn is_forgettable(forgettable: &SliceClocks, key: &StoredKey, record: &Bytes) -> bool {
-    let clock = forgettable.get(&key.slice());
+pub(crate) fn is_below_watermark(
+    gc_watermark: &SliceClocks,
+    key: &StoredKey,
+    record: &Bytes,
+) -> bool {
+    let clock = gc_watermark.get(&key.slice());
     clock
         .filter(|_| !Record::is_plain(record))
         .is_some_and(|clock| {
             let record = Record::decode_unchecked(record);
-            record.is_ok_and(|record| record.is_settled(|dot| clock.covers(dot)))
+            record.is_ok_and(|record| record.is_purgeable(|dot| clock.covers(dot)))
         })
 }
 
@@ -161,11 +165,11 @@ mod tests {
     }
 
     /// A node with two peers, and the second in which the next exchange begins.
-    struct Node(Forgetting, u64);
+    struct Node(GcRounds, u64);
 
     impl Node {
         fn new() -> Self {
-            Self(Forgetting::new(LIFE, [NodeId(2), NodeId(3)]), 0)
+            Self(GcRounds::new(LIFE, [NodeId(2), NodeId(3)]), 0)
         }
 
         fn exchange(&mut self, peer: u64, exchanged: Exchanged) -> Option<SliceClocks> {
@@ -179,8 +183,8 @@ mod tests {
         fn rounds(&mut self, exchanged: &Exchanged) -> Option<(usize, SliceClocks)> {
             (1..40).find_map(|round| {
                 let peer = 2 + round as u64 % 2;
-                let forgettable = self.exchange(peer, exchanged.clone())?;
-                Some((round, forgettable))
+                let gc_watermark = self.exchange(peer, exchanged.clone())?;
+                Some((round, gc_watermark))
             })
         }
     }
@@ -199,8 +203,8 @@ mod tests {
         node.exchange(3, exchanged(7));
         let alone = (0..40).find_map(|_| node.exchange(2, exchanged(9)));
         assert_eq!(alone, None);
-        let (_, forgettable) = node.rounds(&exchanged(9)).expect("it is back");
-        assert_eq!(forgettable, clocks(7), "what it had reported before");
+        let (_, gc_watermark) = node.rounds(&exchanged(9)).expect("it is back");
+        assert_eq!(gc_watermark, clocks(7), "what it had reported before");
     }
 
     #[test]
@@ -235,9 +239,9 @@ mod tests {
             clock: SliceClock::clone(&clocks(7)[&SLICE]),
             history,
         };
-        let waits = |node: &Node, forgettable| {
+        let waits = |node: &Node, gc_watermark| {
             let now = Moment::default().after(Duration::from_secs(node.1));
-            node.0.waits_of(&tombstone, &clocks(forgettable), now)
+            node.0.waits_of(&tombstone, &clocks(gc_watermark), now)
         };
         node.exchange(2, exchanged(7));
         node.exchange(3, exchanged(5));
@@ -262,10 +266,10 @@ mod tests {
         node.exchange(3, exchanged(7));
         assert_eq!(
             waits(&node, 0),
-            [TombstoneWait::WriteLife { left_ms: 40_000 }]
+            [TombstoneWait::GracePeriod { left_ms: 40_000 }]
         );
         (0..4).for_each(|_| _ = node.exchange(2, exchanged(7)));
-        assert_eq!(waits(&node, 0), [TombstoneWait::Comparison { peer: owner }]);
+        assert_eq!(waits(&node, 0), [TombstoneWait::Exchange { peer: owner }]);
         assert_eq!(waits(&node, 7), [TombstoneWait::Scrub]);
     }
 }

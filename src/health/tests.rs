@@ -12,7 +12,7 @@ use crate::store::DiskUsage;
 
 const VIEW: View = View {
     epoch: 2,
-    phase: Phase::Settled,
+    phase: Phase::Stable,
 };
 
 /// A cluster whose partitions go round its members.
@@ -35,7 +35,7 @@ impl World {
                 view: VIEW,
                 moving: 0,
                 waits_for: Vec::new(),
-                handing_on: Vec::new(),
+                draining: Vec::new(),
                 members: (1..=nodes).map(member).collect(),
             },
             ring: RingDescription {

@@ -1,8 +1,8 @@
 //! Hinted handoff (the Dynamo paper, 4.6; REPLICATION.md, section 7): the stats and the quota of a node's hints.
 //!
 //! ```text
-//!   stored hints ─► HintSurvey ─► HintCounts ─► HintRoom ─► replicas: a hint, or a dirty slice
-//!                                    └─► HintLedger ◄─ deliveries
+//!   stored hints ─► HintScan ─► HintCounts ─► HintQuota ─► replicas: a hint, or a dirty slice
+//!                                    └─► HintStats ◄─ deliveries
 //! ```
 //!
 //! The replicas write the hints, and `coordination/handoff.rs` delivers one record.
@@ -13,6 +13,6 @@ mod scan;
 mod stats;
 
 pub use counts::{HintCounts, OwnerHints};
-pub use quota::{HintBounds, HintRoom};
-pub use scan::HintSurvey;
-pub use stats::HintLedger;
+pub use quota::{HintBounds, HintQuota};
+pub use scan::HintScan;
+pub use stats::HintStats;

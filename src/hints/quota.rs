@@ -16,14 +16,14 @@ pub struct HintBounds {
 
 /// Bytes of hints that one shard may record until the next count.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct HintRoom {
+pub struct HintQuota {
     in_all: u64,
     /// For an owner without hints.
     of_owner: u64,
     of_owners: BTreeMap<NodeId, u64>,
 }
 
-impl HintRoom {
+impl HintQuota {
     /// What the counted hints leave to each of these shards.
     pub fn new(bounds: HintBounds, counts: &HintCounts, shards: u16) -> Self {
         let shards = u64::from(shards.max(1));
@@ -66,12 +66,12 @@ mod tests {
             of_owner: 60,
             in_all: 200,
         };
-        let mut room = HintRoom::new(bounds, &HintCounts::default(), 2);
-        assert!(room.take(NodeId(1), 20));
-        assert!(!room.take(NodeId(1), 11), "a shard has half of the room");
-        assert!(room.take(NodeId(1), 10));
-        assert!(room.take(NodeId(2), 30) && room.take(NodeId(3), 30));
-        assert!(!room.take(NodeId(4), 11), "the node is full");
-        assert!(room.take(NodeId(4), 10));
+        let mut quota = HintQuota::new(bounds, &HintCounts::default(), 2);
+        assert!(quota.take(NodeId(1), 20));
+        assert!(!quota.take(NodeId(1), 11), "a shard has half of the room");
+        assert!(quota.take(NodeId(1), 10));
+        assert!(quota.take(NodeId(2), 30) && quota.take(NodeId(3), 30));
+        assert!(!quota.take(NodeId(4), 11), "the node is full");
+        assert!(quota.take(NodeId(4), 10));
     }
 }

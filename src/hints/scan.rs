@@ -6,26 +6,26 @@
 use bytes::Bytes;
 
 use super::HintCounts;
-use crate::limits::{SURVEY_BYTES_MAX, SURVEY_ENTRIES_MAX};
+use crate::limits::{HINT_SCAN_BYTES_MAX, HINT_SCAN_ENTRIES_MAX};
 use crate::store::{Family, Range, RangeRead, successor};
 
 /// A count in progress.
 #[derive(Debug, Default)]
-pub struct HintSurvey {
+pub struct HintScan {
     /// The last entry that was counted.
     after: Bytes,
     counts: HintCounts,
 }
 
-impl HintSurvey {
+impl HintScan {
     /// The next range to read.
     pub fn range(&self) -> Range {
         Range {
             family: Family::Hints,
             from: successor(&self.after),
             until: Bytes::from_static(&[u8::MAX]),
-            entries_max: SURVEY_ENTRIES_MAX,
-            bytes_max: SURVEY_BYTES_MAX,
+            entries_max: HINT_SCAN_ENTRIES_MAX,
+            bytes_max: HINT_SCAN_BYTES_MAX,
         }
     }
 
@@ -71,13 +71,13 @@ mod tests {
 
     #[test]
     fn a_survey_adds_up_its_ranges_by_owner() {
-        let mut survey = HintSurvey::default();
+        let mut scan = HintScan::default();
         let first = RangeRead {
             entries: vec![hint(1, 1, 30), hint(1, 2, 20)],
             whole: false,
         };
-        assert_eq!(survey.count(&first), None);
-        assert!(survey.range().from > first.entries[1].0, "behind the last");
+        assert_eq!(scan.count(&first), None);
+        assert!(scan.range().from > first.entries[1].0, "behind the last");
         let owner = NodeId(2);
         let mark = DirtySlice {
             owner,
@@ -87,7 +87,7 @@ mod tests {
             entries: vec![hint(1, 3, 40), (mark.to_bytes(), Bytes::new())],
             whole: true,
         };
-        let counts = survey.count(&second).expect("the end");
+        let counts = scan.count(&second).expect("the end");
         let expected = OwnerHints {
             hints: 3,
             bytes: 3 * (9 + 15 + 4 + 8),

@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::HintCounts;
-use crate::background::DeliveryRate;
+use crate::background::Rate;
 use crate::message::client::{HintsDescription, HintsForOwner};
 use crate::node::NodeId;
 use crate::time::{Moment, WallTime};
 
 /// The last count, and the deliveries since the start.
 #[derive(Clone, Debug, Default)]
-pub struct HintLedger {
+pub struct HintStats {
     counts: HintCounts,
     counted: Option<Moment>,
     deliveries: BTreeMap<NodeId, Deliveries>,
@@ -20,10 +20,10 @@ pub struct HintLedger {
 struct Deliveries {
     since_start: u64,
     since_count: u64,
-    rate: DeliveryRate,
+    rate: Rate,
 }
 
-impl HintLedger {
+impl HintStats {
     /// Takes a new count.
     pub fn counted(&mut self, counts: HintCounts, now: Moment) {
         self.counts = counts;
@@ -133,21 +133,21 @@ mod tests {
 
     #[test]
     fn deliveries_count_until_the_next_survey_has_seen_them() {
-        let mut ledger = HintLedger::default();
-        ledger.counted(counts(1000), at(1));
-        ledger.delivered(OWNER, 400, at(2));
-        let described = ledger.describe(NodeId(1), at(4), WallTime(5000));
+        let mut stats = HintStats::default();
+        stats.counted(counts(1000), at(1));
+        stats.delivered(OWNER, 400, at(2));
+        let described = stats.describe(NodeId(1), at(4), WallTime(5000));
         assert_eq!(described.counted_ms, Some(3000));
         let [own] = &described.owners[..] else {
             panic!("one owner")
         };
         assert_eq!((own.hints, own.delivered, own.per_second), (600, 400, 200));
         assert_eq!((own.oldest_ms, own.eta_ms), (Some(4000), Some(3000)));
-        ledger.counted(counts(600), at(4));
-        let described = ledger.describe(NodeId(1), at(4), WallTime(5000));
+        stats.counted(counts(600), at(4));
+        let described = stats.describe(NodeId(1), at(4), WallTime(5000));
         assert_eq!(described.owners[0].hints, 600);
         assert_eq!(described.owners[0].delivered, 400);
-        assert_eq!(ledger.owners(), [OWNER]);
+        assert_eq!(stats.owners(), [OWNER]);
     }
 
     #[test]
@@ -160,12 +160,12 @@ mod tests {
 
     #[test]
     fn without_hints_there_is_neither_an_age_nor_a_wait() {
-        let mut ledger = HintLedger::default();
-        let nothing = ledger.describe(NodeId(1), at(0), WallTime(0));
+        let mut stats = HintStats::default();
+        let nothing = stats.describe(NodeId(1), at(0), WallTime(0));
         assert_eq!((nothing.counted_ms, nothing.owners.len()), (None, 0));
-        ledger.delivered(OWNER, 1, at(1));
-        ledger.counted(HintCounts::default(), at(1));
-        let described = ledger.describe(NodeId(1), at(1), WallTime(0));
+        stats.delivered(OWNER, 1, at(1));
+        stats.counted(HintCounts::default(), at(1));
+        let described = stats.describe(NodeId(1), at(1), WallTime(0));
         let own = &described.owners[0];
         assert_eq!((own.hints, own.bytes, own.oldest_ms), (0, 0, None));
         assert_eq!(own.eta_ms, Some(0), "it was delivered just now");

@@ -14,7 +14,7 @@ use crate::node::NodeId;
 
 /// One member of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Member {
+pub struct LayoutMember {
     /// The node.
     pub node: NodeId,
     /// Its address for clients.
@@ -23,7 +23,7 @@ pub struct Member {
     pub bridge: String,
 }
 
-impl fmt::Display for Turn {
+impl fmt::Display for Revision {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { epoch, metadata } = self;
         write!(out, "epoch {epoch}, metadata revision {metadata}")
@@ -36,15 +36,15 @@ pub struct Epoch {
     /// Its number; the first is 1.
     pub number: u64,
     /// The turn of the layout before, whose stores have agreed on this one.
-    pub after: Turn,
+    pub after: Revision,
     /// The times at which the cluster has gone on without lost members.
     pub lineage: Lineage,
     /// The members by id.
-    pub members: Vec<Member>,
+    pub members: Vec<LayoutMember>,
     /// The owners of each partition in order of preference: a bucket with n owners takes the first n.
     pub owners: Vec<Vec<NodeId>>,
     /// The nodes that have left, as long as they may have records that nobody else has.
-    pub departed: Vec<FormerMember>,
+    pub decommissioned: Vec<FormerMember>,
     /// The capacities and zones by which the owners were chosen; none for the first epoch.
     pub candidates: Vec<Candidate>,
     /// The last commits, this one included; none for the first epoch.
@@ -58,7 +58,7 @@ pub struct Epoch {
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
-pub struct Turn {
+pub struct Revision {
     /// The number of the epoch.
     pub epoch: u64,
     /// The revision of the cluster metadata.
@@ -76,17 +76,17 @@ pub struct FormerMember {
 
 impl Epoch {
     /// The first epoch: `2^partition_bits` partitions, assigned round-robin to the members.
-    pub fn first(mut members: Vec<Member>, partition_bits: u8) -> Self {
+    pub fn first(mut members: Vec<LayoutMember>, partition_bits: u8) -> Self {
         members.sort_by_key(|member| member.node);
         members.dedup_by_key(|member| member.node);
         let owners = (0..1_usize << partition_bits).map(|at| rotated(&members, at));
         Self {
             number: 1,
-            after: Turn::default(),
+            after: Revision::default(),
             metadata: Metadata::default(),
             lineage: Lineage::default(),
             owners: owners.collect(),
-            departed: Vec::new(),
+            decommissioned: Vec::new(),
             candidates: Vec::new(),
             history: Vec::new(),
             members,
@@ -94,8 +94,8 @@ impl Epoch {
     }
 
     /// Its turn.
-    pub fn turn(&self) -> Turn {
-        Turn {
+    pub fn revision(&self) -> Revision {
+        Revision {
             epoch: self.number,
             metadata: self.metadata.revision,
         }
@@ -107,7 +107,7 @@ impl Epoch {
         let mut next = self.clone();
         change(&mut next.metadata);
         next.metadata.revision = self.metadata.revision.saturating_add(1);
-        next.after = self.turn();
+        next.after = self.revision();
         next
     }
 
@@ -129,8 +129,8 @@ impl Epoch {
     /// departed, since they may still have records.
     pub fn lost_since(&self, former: &Self) -> BTreeSet<NodeId> {
         let members = self.members.iter().map(|member| member.node);
-        let departed = self.departed.iter().map(|former| former.node);
-        let known: BTreeSet<NodeId> = members.chain(departed).collect();
+        let decommissioned = self.decommissioned.iter().map(|former| former.node);
+        let known: BTreeSet<NodeId> = members.chain(decommissioned).collect();
         let before = former.members.iter().map(|member| member.node);
         before.filter(|node| !known.contains(node)).collect()
     }
@@ -201,7 +201,7 @@ fn spread(list: &mut [NodeId], owners: usize, zones: &BTreeMap<NodeId, &str>) {
     places.for_each(|(place, (_, node))| *place = node);
 }
 
-fn rotated(members: &[Member], by: usize) -> Vec<NodeId> {
+fn rotated(members: &[LayoutMember], by: usize) -> Vec<NodeId> {
     let nodes = members.iter().map(|member| member.node);
     let start = by % members.len().max(1);
     nodes.clone().skip(start).chain(nodes.take(start)).collect()

@@ -90,10 +90,10 @@ impl Epoch {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::layout::Member;
+    use crate::layout::LayoutMember;
 
     fn epoch(number: u64, nodes: &[u64], capacity: u32) -> Epoch {
-        let member = |node: &u64| Member {
+        let member = |node: &u64| LayoutMember {
             node: NodeId(*node),
             client: String::new(),
             bridge: String::new(),

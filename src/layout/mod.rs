@@ -25,7 +25,7 @@ use crate::node::NodeId;
 use crate::quorum::{Places, Zones};
 
 pub use cartwheel_wire::layout::*;
-pub use epoch::{Epoch, FormerMember, Member, Turn};
+pub use epoch::{Epoch, FormerMember, LayoutMember, Revision};
 pub use lineage::Lineage;
 pub use metadata::Metadata;
 pub use placement::Placement;
@@ -92,7 +92,7 @@ impl LayoutState {
     /// What a node follows that hears of another layout; nothing if that is no news.
     #[must_use]
     pub fn heard(&self, other: Self) -> Option<Self> {
-        let (own, new) = (self.epoch.turn(), other.epoch.turn());
+        let (own, new) = (self.epoch.revision(), other.epoch.revision());
         if own.epoch != new.epoch {
             return (own < new).then_some(other);
         }
@@ -106,7 +106,7 @@ impl LayoutState {
     #[must_use]
     pub fn in_phase(mut self, phase: Phase) -> Self {
         self.phase = phase;
-        if phase == Phase::Settled {
+        if phase == Phase::Stable {
             self.former = None;
         }
         self
@@ -118,7 +118,7 @@ impl LayoutState {
 pub struct Layout {
     state: LayoutState,
     /// The members of both epochs.
-    members: Vec<Member>,
+    members: Vec<LayoutMember>,
     lists: Vec<PreferenceList>,
     /// Those of the epoch before; none once the change is settled.
     former: Vec<PreferenceList>,
@@ -129,10 +129,10 @@ pub struct Layout {
 
 impl Layout {
     /// The first layout: `2^partition_bits` partitions, assigned round-robin to the members.
-    pub fn first(members: Vec<Member>, partition_bits: u8) -> Self {
+    pub fn first(members: Vec<LayoutMember>, partition_bits: u8) -> Self {
         Self::new(LayoutState {
             epoch: Epoch::first(members, partition_bits),
-            phase: Phase::Settled,
+            phase: Phase::Stable,
             former: None,
         })
     }
@@ -185,12 +185,12 @@ impl Layout {
     }
 
     /// The members of both epochs by id, without those that are lost for good.
-    pub fn members(&self) -> &[Member] {
+    pub fn members(&self) -> &[LayoutMember] {
         &self.members
     }
 
     /// One member.
-    pub fn member(&self, node: NodeId) -> Option<&Member> {
+    pub fn member(&self, node: NodeId) -> Option<&LayoutMember> {
         self.members.iter().find(|member| member.node == node)
     }
 
@@ -242,7 +242,7 @@ impl Layout {
                 Placement::moving(old, new).with_lost(lost)
             }
             Phase::ReadingNew | Phase::Closing => Placement::moving(new, old),
-            Phase::Settled => Placement::settled(new),
+            Phase::Stable => Placement::settled(new),
         }
     }
 

@@ -1,7 +1,7 @@
 use super::*;
 
-fn member(node: u64) -> Member {
-    Member {
+fn member(node: u64) -> LayoutMember {
+    LayoutMember {
         node: NodeId(node),
         client: String::new(),
         bridge: String::new(),
@@ -19,14 +19,14 @@ fn change(phase: Phase) -> Layout {
 }
 
 /// The same, and the first is lost unless it is listed as one that has left.
-fn change_with(phase: Phase, departed: Vec<FormerMember>) -> Layout {
+fn change_with(phase: Phase, decommissioned: Vec<FormerMember>) -> Layout {
     let former = layout(3).state.epoch;
     let mut epoch = former.clone();
     (epoch.number, epoch.members) = (2, (2..=4).map(member).collect());
     let owners = epoch.owners.iter_mut().flatten();
     let first = owners.filter(|node| **node == NodeId(1));
     first.for_each(|node| *node = NodeId(4));
-    epoch.departed = departed;
+    epoch.decommissioned = decommissioned;
     let former = Some(former);
     Layout::new(LayoutState {
         epoch,
@@ -49,7 +49,7 @@ fn every_preference_list_names_every_member_once() {
 fn fallbacks_in_zones_without_an_owner_come_first() {
     let zone = |node: NodeId| node.0 % 4;
     let mut state = layout(12).state;
-    let candidate = |member: &Member| claim::Candidate {
+    let candidate = |member: &LayoutMember| claim::Candidate {
         node: member.node,
         capacity: 1,
         zone: zone(member.node).to_string(),
@@ -88,7 +88,7 @@ fn reads_move_to_the_new_owners_while_writes_go_to_all() {
         (Phase::Copying, old, &both[..]),
         (Phase::ReadingNew, new, &both[..]),
         (Phase::Closing, new, &both[..]),
-        (Phase::Settled, new, &new[..]),
+        (Phase::Stable, new, &new[..]),
     ] {
         let placement = change(phase).placement(PartitionId(0), 3);
         let sorted = |nodes: &[NodeId]| {
@@ -108,7 +108,7 @@ fn the_members_of_both_epochs_belong_to_an_open_change() {
         members.map(|member| member.node.0).collect()
     };
     assert_eq!(nodes(change(Phase::Copying)), [1, 2, 3, 4]);
-    let state = change(Phase::Closing).state.in_phase(Phase::Settled);
+    let state = change(Phase::Closing).state.in_phase(Phase::Stable);
     assert_eq!(nodes(Layout::new(state)), [2, 3, 4]);
 }
 

@@ -75,13 +75,13 @@ pub fn check_command(
     match (list.is_lost(node), state) {
         (true, MemberState::Removed) => Ok(()),
         (true, _) => Err(RefusedCommand::Removed { node }),
-        (false, MemberState::Removed) => check_given_up(node, presence),
+        (false, MemberState::Removed) => check_force_removal(node, presence),
         (false, _) => Ok(()),
     }
 }
 
 /// Checks whether a member may be given up: a node that is up has writes that nobody else has.
-pub fn check_given_up(node: NodeId, presence: Presence) -> Result<(), RefusedCommand> {
+pub fn check_force_removal(node: NodeId, presence: Presence) -> Result<(), RefusedCommand> {
     match presence {
         Presence::Up => Err(RefusedCommand::Up { node }),
         Presence::Silent(Silence { lasts, left }) => Err(RefusedCommand::Silent {
@@ -132,7 +132,7 @@ mod tests {
             Duration::from_secs(6),
             Duration::from_millis(200),
         );
-        let refused = check_given_up(node, Presence::Silent(Silence { lasts, left }));
+        let refused = check_force_removal(node, Presence::Silent(Silence { lasts, left }));
         let (silent_s, left_s) = (6, 1);
         let silent = RefusedCommand::Silent {
             node,

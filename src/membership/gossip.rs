@@ -245,8 +245,8 @@ impl Gossip {
     }
 
     /// Notes the members that the layout has gone on without.
-    pub fn give_up(&mut self, nodes: impl IntoIterator<Item = NodeId>) {
-        self.list.give_up(nodes);
+    pub fn force_remove(&mut self, nodes: impl IntoIterator<Item = NodeId>) {
+        self.list.force_remove(nodes);
     }
 
     fn observe(&mut self, versions: &MemberVersions, now: Moment) {

@@ -22,7 +22,7 @@ pub struct MemberList {
     members: BTreeMap<NodeId, Member>,
     /// Those that the layout has gone on without. Nodes don't exchange them: two halves of a cluster may have given up
     /// each other, and a node that knows both must not tell one of them that it is lost.
-    given_up: BTreeSet<NodeId>,
+    force_removed: BTreeSet<NodeId>,
 }
 
 /// The versions of one member as a node knows them.
@@ -72,12 +72,12 @@ impl MemberList {
     /// Whether an operator has declared a node lost: it comes back no more, nor does anything that it alone has.
     pub fn is_lost(&self, node: NodeId) -> bool {
         let removed = |member: &Member| member.command.state == MemberState::Removed;
-        self.given_up.contains(&node) || self.get(node).is_some_and(removed)
+        self.force_removed.contains(&node) || self.get(node).is_some_and(removed)
     }
 
     /// Notes the members that the layout has gone on without.
-    pub fn give_up(&mut self, nodes: impl IntoIterator<Item = NodeId>) {
-        self.given_up.extend(nodes);
+    pub fn force_remove(&mut self, nodes: impl IntoIterator<Item = NodeId>) {
+        self.force_removed.extend(nodes);
     }
 
     /// Merges an entry. Returns whether it was news.

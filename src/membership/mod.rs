@@ -25,7 +25,7 @@ mod wakefulness;
 
 pub use bootstrap::{Bootstrap, BootstrapError, StartAs, StartFacts};
 pub use cartwheel_wire::membership::MemberState;
-pub use command::{RefusedCommand, check_command, check_given_up, check_replaced};
+pub use command::{RefusedCommand, check_command, check_force_removal, check_replaced};
 pub use contact::Contact;
 pub use gossip::{Gossip, GossipOptions, UnknownMember};
 pub use heartbeats::Beat;

@@ -8,7 +8,7 @@ use super::{Forest, LeafKey, Replaced};
 use crate::failpoints::{self, PlantedBug};
 use crate::key::PartitionId;
 use crate::store::{Batch, Family, SliceId, StoreError, StoredKey};
-use crate::transfer::StoreMark;
+use crate::transfer::StoreState;
 use crate::version::Record;
 
 /// A key with its value.
@@ -72,19 +72,19 @@ impl Recount {
     pub fn after_lost_writes(
         self,
         clocks: impl Iterator<Item = Bytes>,
-        mark: Option<&Bytes>,
+        store_state: Option<&Bytes>,
     ) -> Batch {
         let mut batch = self.into_batch();
         if !failpoints::is_planted(PlantedBug::KeepClocksWithoutLogs) {
             clocks.for_each(|clock| batch.delete(Family::Meta, clock));
         }
-        let mark = mark.and_then(|mark| StoreMark::parse(mark).ok());
-        let mut mark = mark.unwrap_or_default();
-        mark.lose();
+        let store_state = store_state.and_then(|store_state| StoreState::parse(store_state).ok());
+        let mut store_state = store_state.unwrap_or_default();
+        store_state.lose();
         batch.put(
             Family::Meta,
-            Bytes::from_static(StoreMark::KEY),
-            mark.to_bytes(),
+            Bytes::from_static(StoreState::KEY),
+            store_state.to_bytes(),
         );
         batch
     }

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::layout::paxos::Ballot;
-use crate::layout::{Epoch, LayoutState, Turn};
+use crate::layout::{Epoch, LayoutState, Revision};
 use crate::node::NodeId;
 use crate::store::DiskUsage;
 use crate::time::WallTime;
@@ -55,7 +55,7 @@ pub enum Removal {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LayoutPrepare {
     /// The turn of the layout before.
-    pub after: Turn,
+    pub after: Revision,
     /// The ballot.
     pub ballot: Ballot,
 }

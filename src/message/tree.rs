@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::gc::SliceClock;
 use crate::layout::View;
 use crate::merkle::TreeNode;
-use crate::message::hello::StoreState;
+use crate::message::hello::RebuildState;
 use crate::node::NodeId;
 use crate::repair::SetSums;
 use crate::store::{SliceId, StoreAge};
@@ -37,11 +37,11 @@ pub struct TreeRootsRead {
     /// The time before the sums were read.
     pub as_of: WallTime,
     /// Whether the store may lack writes.
-    pub state: StoreState,
+    pub state: RebuildState,
     /// The view of the layout before the sums were read.
     pub view: View,
     /// Changes when the node may have lost a record.
-    pub opening: u64,
+    pub origins_digest: u64,
     /// The origins of the next dots of its shards.
     pub origins: Vec<Origin>,
     /// The clocks of the slices, each once: most slices of a node have the same.
@@ -65,7 +65,7 @@ pub struct TreeChildrenRead {
     /// The sums.
     pub sums: Vec<Option<u64>>,
     /// Changes when the node may have lost a record.
-    pub opening: u64,
+    pub origins_digest: u64,
 }
 
 /// Reads the records of nodes that the sender lacks.
@@ -127,5 +127,5 @@ pub struct RecordsPulled {
     /// joins has no clients yet, and yields to those of the node that it copies from.
     pub requests: (u64, u64),
     /// Changes when the node may have lost a record.
-    pub opening: u64,
+    pub origins_digest: u64,
 }

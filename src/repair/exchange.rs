@@ -10,7 +10,7 @@ use crate::background::JobProgress;
 use crate::gc::{SliceClock, SliceClocks};
 use crate::layout::View;
 use crate::merkle::{Sum, TreeNode};
-use crate::message::hello::StoreState;
+use crate::message::hello::RebuildState;
 use crate::message::tree::{TreeChildrenRead, TreeRootsRead};
 use crate::store::SliceId;
 use crate::time::WallTime;
@@ -19,8 +19,8 @@ use crate::version::Origin;
 impl TreeRootsRead {
     /// The reply with these slices: their sums and clocks.
     pub fn new(
-        (as_of, state, view): (WallTime, StoreState, View),
-        opening: u64,
+        (as_of, state, view): (WallTime, RebuildState, View),
+        origins_digest: u64,
         origins: Vec<Origin>,
         slices: Vec<(SliceId, Option<Sum>, SliceClock)>,
         stands_in: Vec<SliceId>,
@@ -34,7 +34,7 @@ impl TreeRootsRead {
             as_of,
             state,
             view,
-            opening,
+            origins_digest,
             origins,
             slices: slices.collect(),
             clocks,
@@ -49,7 +49,7 @@ pub struct Exchange {
     /// The peer's time before it read its trees.
     pub as_of: WallTime,
     /// Changes when the peer may have lost a record: then its records prove nothing of its clocks.
-    pub opening: u64,
+    pub origins_digest: u64,
     /// The way down to the records that differ.
     pub descent: Descent,
     /// The origins of this node's shards: another one may have lost a record since.
@@ -65,7 +65,7 @@ pub struct Exchange {
     own_records: BTreeMap<SliceId, u32>,
     stands_in: BTreeSet<SliceId>,
     knows_all: bool,
-    source: (StoreState, View),
+    source: (RebuildState, View),
 }
 
 /// What an exchange has shown.
@@ -90,7 +90,7 @@ pub struct Exchanged {
     /// Whether the peer has first written its queued records.
     pub includes_queued: bool,
     /// Whether the peer's store may lack writes.
-    pub state: StoreState,
+    pub state: RebuildState,
     /// The peer's view of the layout, from before it read its trees.
     pub view: View,
 }
@@ -143,7 +143,7 @@ impl Exchange {
         let here = here.into_iter();
         Self {
             as_of: there.as_of,
-            opening: there.opening,
+            origins_digest: there.origins_digest,
             own_origins,
             includes_queued: false,
             origins: there.origins,
@@ -190,7 +190,7 @@ impl Exchange {
         here: &[Option<u64>],
         there: &TreeChildrenRead,
     ) -> Result<bool, PullError> {
-        match there.opening == self.opening {
+        match there.origins_digest == self.origins_digest {
             true => Ok(self.descent.compare(nodes, here, &there.sums)),
             false => Err(PullError::Reopened),
         }
@@ -255,13 +255,13 @@ mod tests {
     fn sums_of_a_peer_that_has_reopened_void_the_exchange() {
         let roots = TreeRootsRead::new(Default::default(), 7, vec![], vec![], vec![]);
         let mut exchange = Exchange::new(roots, vec![], vec![]);
-        let mut compare = |opening| {
+        let mut compare = |origins_digest| {
             exchange.compare(
                 &[],
                 &[],
                 &TreeChildrenRead {
                     sums: vec![],
-                    opening,
+                    origins_digest,
                 },
             )
         };

@@ -23,6 +23,6 @@ pub use proofs::Proofs;
 pub use pull_rounds::{Detail, PullRounds};
 pub use pulling::{Doubtful, PullError, Pulling};
 pub use records_reply::RecordsReply;
-pub use schedule::{Compared, Comparisons};
+pub use schedule::{ExchangeStats, RepairSchedule};
 pub use scrub::{Scrub, Scrubbed};
 pub use set_sums::{Difference, SetSums};

@@ -20,7 +20,7 @@ use crate::store::StoredKey;
 #[derive(Debug)]
 pub struct Pulling {
     /// The peer's opening at the start of the exchange.
-    opening: u64,
+    origins_digest: u64,
     is_whole: bool,
     holds_back: bool,
     nodes: Vec<Contents>,
@@ -65,9 +65,9 @@ impl Doubtful {
 
 impl Pulling {
     /// A pull of an exchange that has begun with this opening of the peer.
-    pub fn new(opening: u64) -> Self {
+    pub fn new(origins_digest: u64) -> Self {
         Self {
-            opening,
+            origins_digest,
             is_whole: true,
             holds_back: false,
             nodes: Vec::new(),
@@ -116,7 +116,7 @@ impl Pulling {
 
     /// Takes the reply. After an error none of its records may be merged.
     pub fn take(&mut self, pulled: &RecordsPulled, partition_bits: u8) -> Result<(), PullError> {
-        if pulled.opening != self.opening {
+        if pulled.origins_digest != self.origins_digest {
             return Err(PullError::Reopened);
         }
         self.is_whole &= pulled.is_whole;

@@ -9,7 +9,7 @@ use super::SetSums;
 use super::contents::{fingerprint, range};
 use super::known_records::KnownRecords;
 use crate::failpoints::{self, PlantedBug};
-use crate::gc::{SliceClocks, is_forgettable};
+use crate::gc::{SliceClocks, is_below_watermark};
 use crate::limits::{COMPARED_BYTES_MAX, RANGE_BYTES_MAX};
 use crate::message::tree::{RecordsPull, RecordsPulled};
 use crate::store::{Range, RangeRead, StoredKey};
@@ -40,13 +40,13 @@ pub struct RecordsReply {
     /// False if a record could not be read.
     is_whole: bool,
     /// What the node that pulls may have forgotten already.
-    forgettable: Arc<SliceClocks>,
+    gc_watermark: Arc<SliceClocks>,
 }
 
 impl RecordsReply {
     /// The reply to a pull, on a ring of `2^partition_bits` partitions.
     /// Records that may be forgotten are left out.
-    pub fn new(pull: RecordsPull, partition_bits: u8, forgettable: Arc<SliceClocks>) -> Self {
+    pub fn new(pull: RecordsPull, partition_bits: u8, gc_watermark: Arc<SliceClocks>) -> Self {
         let clocks: Vec<_> = pull.clocks.into_iter().map(Arc::new).collect();
         let mut named = 0;
         let known = pull.nodes.into_iter().map(|contents| {
@@ -82,7 +82,7 @@ impl RecordsReply {
             summed: Vec::new(),
             holds_back: false,
             is_whole,
-            forgettable,
+            gc_watermark,
         }
     }
 
@@ -157,7 +157,7 @@ impl RecordsReply {
 
     /// Adds a record that the sender does not have, unless it brings nothing new.
     fn add(&mut self, known: &KnownRecords, key: &StoredKey, record: Bytes) {
-        if is_forgettable(&self.forgettable, key, &record) {
+        if is_below_watermark(&self.gc_watermark, key, &record) {
             return;
         }
         if known.implies(&record) {
@@ -168,8 +168,8 @@ impl RecordsReply {
         self.records.push((key.as_bytes().clone(), record));
     }
 
-    /// The reply. `opening` changes when this node may have lost a record.
-    pub fn finish(self, opening: u64) -> RecordsPulled {
+    /// The reply. `origins_digest` changes when this node may have lost a record.
+    pub fn finish(self, origins_digest: u64) -> RecordsPulled {
         let through = match self.nodes.is_empty() {
             true => Bytes::new(),
             false => self.after,
@@ -182,7 +182,7 @@ impl RecordsReply {
             holds_back: self.holds_back,
             is_whole: self.is_whole,
             requests: (0, 0),
-            opening,
+            origins_digest,
         }
     }
 }
@@ -331,7 +331,7 @@ mod tests {
         let keys = records().into_keys().step_by(100);
         let to: Records = keys.zip((1..).map(live)).collect();
         let mut from = to.clone();
-        let [_same, other, forgotten, ..] = &to.keys().collect::<Vec<_>>()[..] else {
+        let [_same, other, purged, ..] = &to.keys().collect::<Vec<_>>()[..] else {
             panic!("five keys")
         };
         from.insert((*other).clone(), live(7));
@@ -343,7 +343,7 @@ mod tests {
         assert_eq!(pulled.len(), 1);
         assert_eq!(
             obsolete,
-            [(*forgotten).clone()],
+            [(*purged).clone()],
             "it has never seen the last two"
         );
     }
@@ -407,9 +407,9 @@ mod tests {
     fn sums_show_a_key_that_the_peer_has_forgotten() {
         let keys = records().into_keys().take(20);
         let to: Records = keys.zip((1..).map(live)).collect();
-        let forgotten: Vec<_> = to.keys().take(2).cloned().collect();
+        let purged: Vec<_> = to.keys().take(2).cloned().collect();
         let mut from = to.clone();
-        for (gone, key) in (1..).zip(&forgotten) {
+        for (gone, key) in (1..).zip(&purged) {
             from.remove(key);
             let (pulling, reply) = pulled_with_sums(&from, &to);
             assert!(reply.records.is_empty());
@@ -417,7 +417,7 @@ mod tests {
             let obsolete = doubtful.obsolete.iter().map(StoredKey::as_bytes);
             let is_clear = gone == 1;
             assert_eq!(doubtful.unclear.is_empty(), is_clear);
-            assert!(obsolete.eq(forgotten.iter().take(usize::from(is_clear))));
+            assert!(obsolete.eq(purged.iter().take(usize::from(is_clear))));
         }
     }
 }

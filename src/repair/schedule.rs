@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::background::Delivered;
-use crate::message::client::{PeerComparisons, RepairDescription, SliceProof};
+use crate::message::client::{PeerRepair, RepairDescription, SliceProof};
 use crate::node::NodeId;
 use crate::time::{Moment, WallTime};
 
 /// What a comparison has found.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Compared {
+pub struct ExchangeStats {
     /// The time of the peer before it read its trees.
     pub as_of: WallTime,
     /// Nodes whose records were compared.
@@ -27,7 +27,7 @@ pub struct Compared {
     pub deferred: u64,
 }
 
-impl Compared {
+impl ExchangeStats {
     /// Why this node may still lack a record that the peer had.
     fn shortfall(&self) -> Option<String> {
         match (self.failed + self.unread, self.deferred) {
@@ -46,7 +46,7 @@ impl Compared {
 
 /// The comparisons since the node's start.
 #[derive(Debug)]
-pub struct Comparisons {
+pub struct RepairSchedule {
     node: NodeId,
     /// The time between two of them.
     round: Duration,
@@ -67,7 +67,7 @@ struct OfPeer {
     error: Option<String>,
 }
 
-impl Comparisons {
+impl RepairSchedule {
     /// None yet, of a node with these peers.
     pub fn new(node: NodeId, round: Duration, peers: impl IntoIterator<Item = NodeId>) -> Self {
         let peers = peers.into_iter();
@@ -120,7 +120,7 @@ impl Comparisons {
     }
 
     /// Notes the end of the one that has begun at `started`.
-    pub fn ended(&mut self, peer: NodeId, started: Moment, outcome: Result<Compared, String>) {
+    pub fn ended(&mut self, peer: NodeId, started: Moment, outcome: Result<ExchangeStats, String>) {
         let Some(of_peer) = self.peers.get_mut(&peer) else {
             return;
         };
@@ -149,7 +149,7 @@ impl Comparisons {
         missing_slices: Option<u64>,
         slices: Vec<SliceProof>,
     ) -> RepairDescription {
-        let of_peer = |(peer, of_peer): (&NodeId, &OfPeer)| PeerComparisons {
+        let of_peer = |(peer, of_peer): (&NodeId, &OfPeer)| PeerRepair {
             peer: *peer,
             complete_ms: of_peer
                 .complete
@@ -161,7 +161,7 @@ impl Comparisons {
         RepairDescription {
             node: self.node,
             is_paused: false,
-            is_new: missing_slices.is_some(),
+            is_rebuilding: missing_slices.is_some(),
             missing_slices: missing_slices.unwrap_or(0),
             slices,
             unreadable: Vec::new(),
@@ -193,56 +193,56 @@ mod tests {
 
     #[test]
     fn every_peer_has_its_turn() {
-        let mut comparisons = Comparisons::new(NodeId(1), ROUND, [2, 3, 9].map(NodeId));
-        let turns: Vec<_> = (0..4).filter_map(|_| comparisons.next_peer()).collect();
+        let mut schedule = RepairSchedule::new(NodeId(1), ROUND, [2, 3, 9].map(NodeId));
+        let turns: Vec<_> = (0..4).filter_map(|_| schedule.next_peer()).collect();
         assert_eq!(turns, [2, 3, 9, 2].map(NodeId));
-        assert_eq!(Comparisons::new(NodeId(1), ROUND, []).next_peer(), None);
+        assert_eq!(RepairSchedule::new(NodeId(1), ROUND, []).next_peer(), None);
     }
 
     #[test]
     fn a_new_peer_gets_its_turn_and_the_others_keep_what_they_had() {
-        let mut comparisons = Comparisons::new(NodeId(1), ROUND, [2, 3].map(NodeId));
+        let mut schedule = RepairSchedule::new(NodeId(1), ROUND, [2, 3].map(NodeId));
         for peer in [2, 3] {
-            comparisons.ended(NodeId(peer), at(5), Ok(Compared::default()));
+            schedule.ended(NodeId(peer), at(5), Ok(ExchangeStats::default()));
         }
-        comparisons.peers_are([3, 4].map(NodeId));
-        comparisons.ended(NodeId(2), at(6), Ok(Compared::default()));
-        let described = comparisons
+        schedule.peers_are([3, 4].map(NodeId));
+        schedule.ended(NodeId(2), at(6), Ok(ExchangeStats::default()));
+        let described = schedule
             .describe(at(10), None, Vec::new())
             .peers
             .into_iter();
         let described: Vec<_> = described.map(|own| (own.peer, own.complete_ms)).collect();
         assert_eq!(described, [(NodeId(3), Some(5000)), (NodeId(4), None)]);
-        let turns: Vec<_> = (0..3).filter_map(|_| comparisons.next_peer()).collect();
+        let turns: Vec<_> = (0..3).filter_map(|_| schedule.next_peer()).collect();
         assert_eq!(turns, [3, 4, 3].map(NodeId));
     }
 
     #[test]
     fn one_exchange_with_each_peer_can_begin_at_once() {
-        let mut comparisons = Comparisons::new(NodeId(1), ROUND, [2, 3].map(NodeId));
-        assert_eq!(comparisons.wait(), ROUND);
-        comparisons.hurry();
+        let mut schedule = RepairSchedule::new(NodeId(1), ROUND, [2, 3].map(NodeId));
+        assert_eq!(schedule.wait(), ROUND);
+        schedule.hurry();
         for _ in 0..2 {
-            assert_eq!(comparisons.wait(), Duration::ZERO);
-            comparisons.next_peer();
+            assert_eq!(schedule.wait(), Duration::ZERO);
+            schedule.next_peer();
         }
-        assert_eq!(comparisons.wait(), ROUND);
+        assert_eq!(schedule.wait(), ROUND);
     }
 
     #[test]
     fn a_failure_does_not_prove_anything() {
-        let mut comparisons = Comparisons::new(NodeId(1), ROUND, [NodeId(2)]);
-        let found = |failed| Compared {
+        let mut schedule = RepairSchedule::new(NodeId(1), ROUND, [NodeId(2)]);
+        let found = |failed| ExchangeStats {
             as_of: WallTime(7),
             nodes: 1,
             compared: 9,
             records: 5,
             failed,
-            ..Compared::default()
+            ..ExchangeStats::default()
         };
         let mut described = |outcome, started| {
-            comparisons.ended(NodeId(2), at(started), outcome);
-            let mut peers = comparisons.describe(at(10), None, Vec::new()).peers;
+            schedule.ended(NodeId(2), at(started), outcome);
+            let mut peers = schedule.describe(at(10), None, Vec::new()).peers;
             peers.remove(0)
         };
         let complete = described(Ok(found(0)), 4);
@@ -253,7 +253,7 @@ mod tests {
         let expected =
             Some("2 records could not be stored, 0 parts of the data not be read".to_owned());
         assert_eq!(partly.error, expected);
-        let deferred = Compared {
+        let deferred = ExchangeStats {
             deferred: 1,
             ..found(0)
         };
@@ -265,15 +265,15 @@ mod tests {
 
     #[test]
     fn a_peer_that_is_named_twice_keeps_its_figures() {
-        let mut comparisons = Comparisons::new(NodeId(1), Duration::ZERO, [NodeId(2)]);
-        let found = Compared {
+        let mut schedule = RepairSchedule::new(NodeId(1), Duration::ZERO, [NodeId(2)]);
+        let found = ExchangeStats {
             records: 5,
-            ..Compared::default()
+            ..ExchangeStats::default()
         };
-        comparisons.ended(NodeId(2), at(1), Ok(found));
-        comparisons.peers_are([NodeId(2), NodeId(2)]);
+        schedule.ended(NodeId(2), at(1), Ok(found));
+        schedule.peers_are([NodeId(2), NodeId(2)]);
         assert_eq!(
-            comparisons.describe(at(2), None, Vec::new()).peers[0].received,
+            schedule.describe(at(2), None, Vec::new()).peers[0].received,
             5
         );
     }

@@ -31,7 +31,7 @@ pub struct Scrubbed {
     /// Keys with a corrupt record.
     pub corrupt: Vec<StoredKey>,
     /// Keys whose tombstone or ghosts may go.
-    pub forgettable: Vec<StoredKey>,
+    pub purgeable: Vec<StoredKey>,
     /// The origins that other records wait for: tombstones, and those with ghosts or many counters.
     pub awaited: BTreeSet<Origin>,
     /// Whether it was the last range of the pass.
@@ -39,7 +39,7 @@ pub struct Scrubbed {
 }
 
 impl Scrubbed {
-    fn add(&mut self, key: &Bytes, record: &Bytes, forgettable: &SliceClocks) {
+    fn add(&mut self, key: &Bytes, record: &Bytes, gc_watermark: &SliceClocks) {
         self.counters.records += 1;
         self.counters.bytes += (key.len() + record.len()) as u64;
         let is_whole = Record::check(record).is_ok();
@@ -50,23 +50,26 @@ impl Scrubbed {
             return;
         };
         match is_whole.then(|| Record::decode_unchecked(record)) {
-            Some(Ok(record)) => self.add_decoded(key, &record, forgettable),
+            Some(Ok(record)) => self.add_decoded(key, &record, gc_watermark),
             _ => self.corrupt.push(key),
         }
     }
 
-    fn add_decoded(&mut self, key: StoredKey, record: &Record, forgettable: &SliceClocks) {
-        let (is_tombstone, ghosts) = (record.siblings() == 0, record.ghosts());
+    fn add_decoded(&mut self, key: StoredKey, record: &Record, gc_watermark: &SliceClocks) {
+        let (is_tombstone, dedup_ids) = (record.siblings() == 0, record.dedup_ids());
         self.counters.tombstones += u64::from(is_tombstone);
-        self.counters.ghosts += ghosts.len() as u64;
-        self.counters.ghost_bytes += ghosts.encoded_len() as u64;
-        let Some(clock) = forgettable.get(&key.slice()) else {
+        self.counters.dedup_ids += dedup_ids.len() as u64;
+        self.counters.dedup_id_bytes += dedup_ids.encoded_len() as u64;
+        let Some(clock) = gc_watermark.get(&key.slice()) else {
             return;
         };
         let covers = |dot| clock.covers(dot);
-        if record.is_settled(covers) || record.has_settled_ghosts(covers) {
-            self.forgettable.push(key);
-        } else if is_tombstone || !ghosts.is_empty() || record.history().len() > COUNTERS_KEPT_MAX {
+        if record.is_purgeable(covers) || record.has_prunable_dedup_ids(covers) {
+            self.purgeable.push(key);
+        } else if is_tombstone
+            || !dedup_ids.is_empty()
+            || record.history().len() > COUNTERS_KEPT_MAX
+        {
             let beyond = record.history().beyond(covers);
             self.awaited.extend(beyond.map(|dot| dot.origin));
         }
@@ -106,10 +109,10 @@ impl Scrub {
     }
 
     /// Takes the range. Behind the last one, the next pass begins.
-    pub fn read(&mut self, read: &RangeRead, forgettable: &SliceClocks) -> Scrubbed {
+    pub fn read(&mut self, read: &RangeRead, gc_watermark: &SliceClocks) -> Scrubbed {
         let mut scrubbed = Scrubbed::default();
         for (key, record) in &read.entries {
-            scrubbed.add(key, record, forgettable);
+            scrubbed.add(key, record, gc_watermark);
         }
         match read.entries.last().filter(|_| !read.whole) {
             Some((last, _)) => self.after = last.clone(),
@@ -175,14 +178,14 @@ mod tests {
             deleted(5).1,
         ];
         let entries = keys.iter().map(|key| key.as_bytes().clone()).zip(records);
-        let mut forgettable = SliceClocks::new();
+        let mut gc_watermark = SliceClocks::new();
         let mut of_slice = SliceClock::default();
         of_slice.cover(clock);
-        forgettable.insert(keys[0].slice(), Arc::new(of_slice));
+        gc_watermark.insert(keys[0].slice(), Arc::new(of_slice));
         let (mut scrub, entries) = (Scrub::default(), entries.collect());
         let whole = false;
-        let scrubbed = scrub.read(&RangeRead { entries, whole }, &forgettable);
-        assert_eq!(scrubbed.forgettable, keys[..1]);
+        let scrubbed = scrub.read(&RangeRead { entries, whole }, &gc_watermark);
+        assert_eq!(scrubbed.purgeable, keys[..1]);
         assert_eq!(
             (scrubbed.counters.records, scrubbed.counters.tombstones),
             (4, 3)
@@ -194,7 +197,7 @@ mod tests {
             entries: Vec::new(),
             whole: true,
         };
-        scrub.read(&nothing, &forgettable);
+        scrub.read(&nothing, &gc_watermark);
         assert_eq!(
             scrub.range(false),
             Scrub::default().range(false),
@@ -204,7 +207,7 @@ mod tests {
 
     #[test]
     fn only_the_partition_that_can_not_be_read_is_left_out() {
-        let (mut scrub, forgettable) = (Scrub::default(), SliceClocks::new());
+        let (mut scrub, gc_watermark) = (Scrub::default(), SliceClocks::new());
         let [first, second] = [0, 1].map(|partition| key(partition, b"").as_bytes().clone());
         assert_eq!(scrub.failed(), None);
         assert!(scrub.range(false).until <= second, "one by one");
@@ -212,12 +215,12 @@ mod tests {
             entries: Vec::new(),
             whole: true,
         };
-        assert!(!scrub.read(&nothing, &forgettable).is_last);
+        assert!(!scrub.read(&nothing, &gc_watermark).is_last);
         assert!(scrub.range(false).from > first && scrub.range(false).from <= second);
         assert_eq!(scrub.failed(), Some(1));
         assert!(scrub.range(false).from > second);
         scrub.after = key(u16::MAX, b"a").as_bytes().clone();
-        assert!(scrub.read(&nothing, &forgettable).is_last);
+        assert!(scrub.read(&nothing, &gc_watermark).is_last);
         assert_eq!(scrub.range(false), Scrub::default().range(false));
     }
 

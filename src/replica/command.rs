@@ -41,9 +41,9 @@ pub enum Action {
     /// Merges another store's record; refused if the local one is corrupt.
     Merge(Bytes),
     /// Merges the record that another owner had, and what its clock proves obsolete.
-    Exchange(Box<Exchanged>),
+    Exchange(Box<PulledRecord>),
     /// If the history of the record is at or below this clock: removes its ghosts, and all of it if it has no value.
-    Forget(Arc<SliceClock>),
+    Purge(Arc<SliceClock>),
     /// Writes the record again from memory, since the copy on disk is corrupt. Fails if memory has none.
     Rewrite,
     /// Merges the state of enough other owners, which may also replace a corrupt record.
@@ -62,7 +62,7 @@ pub enum Action {
 
 /// A record of another owner that has processed everything up to a clock.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Exchanged {
+pub struct PulledRecord {
     /// The record; an empty one if it had none.
     pub record: Bytes,
     /// The clock of the slice, from before the record was read.
@@ -139,7 +139,7 @@ impl<A> Command<A> {
             Action::Write(_)
             | Action::Merge(_)
             | Action::Exchange(_)
-            | Action::Forget(_)
+            | Action::Purge(_)
             | Action::Rewrite
             | Action::Repair(_)
             | Action::RecordHints(_)

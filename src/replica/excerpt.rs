@@ -33,7 +33,7 @@ impl Excerpt {
             context: Context {
                 history,
                 stamp: record.stamp(),
-                ghosts: record.ghosts_for(shown),
+                dedup_ids: record.dedup_ids_for(shown),
             },
         }
     }

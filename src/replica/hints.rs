@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::failpoints::{self, PlantedBug};
-use crate::hints::HintRoom;
+use crate::hints::HintQuota;
 use crate::node::NodeId;
 use crate::store::{Batch, DirtySlice, Family, HintKey, StoredKey, hint_value};
 use crate::time::WallTime;
@@ -28,21 +28,21 @@ pub(super) struct HintChange<'a> {
 pub(super) struct HintWriter {
     now: WallTime,
     /// The room that the last count has left; nothing if there is no bound.
-    counted: Option<Arc<HintRoom>>,
+    counted: Option<Arc<HintQuota>>,
     /// What is left of it.
-    room: HintRoom,
+    quota: HintQuota,
     /// Hints that were over the bound.
     pub(super) refused: u64,
 }
 
 impl HintWriter {
     /// Takes the time for new hints, and their room if they were counted again.
-    pub(super) fn update(&mut self, now: WallTime, room: &Arc<HintRoom>) {
+    pub(super) fn update(&mut self, now: WallTime, quota: &Arc<HintQuota>) {
         self.now = now;
         let known = self.counted.as_ref();
-        if !known.is_some_and(|known| Arc::ptr_eq(known, room)) {
-            self.counted = Some(Arc::clone(room));
-            self.room = HintRoom::clone(room);
+        if !known.is_some_and(|known| Arc::ptr_eq(known, quota)) {
+            self.counted = Some(Arc::clone(quota));
+            self.quota = HintQuota::clone(quota);
         }
     }
 
@@ -50,7 +50,7 @@ impl HintWriter {
     /// record to it.
     pub(super) fn may_stand_in(&self, owner: NodeId, key: &StoredKey) -> bool {
         let bytes = hint(owner, key).len() + hint_value(self.now).len();
-        self.counted.is_none() || self.room.has(owner, bytes)
+        self.counted.is_none() || self.quota.has(owner, bytes)
     }
 
     /// Adds a change to a batch.
@@ -78,7 +78,7 @@ impl HintWriter {
         batch: &mut Batch,
     ) {
         let (hint, value) = (hint(owner, key), hint_value(self.now));
-        let has_room = self.counted.is_none() || self.room.take(owner, hint.len() + value.len());
+        let has_room = self.counted.is_none() || self.quota.take(owner, hint.len() + value.len());
         if has_room || on_fallback {
             return batch.put(Family::Hints, hint, value);
         }

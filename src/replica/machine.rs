@@ -19,7 +19,7 @@ use crate::counters::ReplicaCounters;
 use crate::entropy::Entropy;
 use crate::failpoints::{self, PlantedBug};
 use crate::gc::{Clocks, SliceClock, SliceClocks};
-use crate::hints::HintRoom;
+use crate::hints::HintQuota;
 use crate::merkle::{Forest, Replaced, Sum, TreeNode};
 use crate::node::ShardId;
 use crate::store::{
@@ -101,8 +101,8 @@ impl<A: Clone> Replica<A> {
 
     /// Takes the wall clock and the room for the hints of the next burst. Without a room they have no
     /// bound.
-    pub fn update_hints(&mut self, now: WallTime, room: &Arc<HintRoom>) {
-        self.pipeline.update_hints(now, room);
+    pub fn update_hints(&mut self, now: WallTime, quota: &Arc<HintQuota>) {
+        self.pipeline.update_hints(now, quota);
     }
 
     /// Takes the disk usage for the next burst.
@@ -116,9 +116,9 @@ impl<A: Clone> Replica<A> {
     }
 
     /// Removes the marks of slices that their owner has compared since. [`Self::flush`] has to follow.
-    pub fn remove_marks(&mut self, marks: &[DirtySlice], effects: &mut Vec<Effect<A>>) {
+    pub fn remove_dirty_slices(&mut self, marks: &[DirtySlice], effects: &mut Vec<Effect<A>>) {
         if self.failed.is_none() {
-            self.pipeline.remove_marks(marks, effects);
+            self.pipeline.remove_dirty_slices(marks, effects);
         }
     }
 
@@ -138,7 +138,7 @@ impl<A: Clone> Replica<A> {
         ReplicaCounters {
             hints: counters.hints.saturating_sub(refused),
             hints_refused: counters.hints_refused + refused,
-            settled: counters.settled + self.policy.settling.settled,
+            settled: counters.settled + self.policy.pruning.settled,
             ..counters
         }
     }
@@ -465,9 +465,9 @@ impl<A: Clone> Replica<A> {
                 self.pipeline
                     .change_hints(command, replaced, change, effects);
             }
-            Decision::Forget => {
-                self.policy.counters.forgotten += 1;
-                self.pipeline.forget(command, replaced, effects);
+            Decision::Purge => {
+                self.policy.counters.purged += 1;
+                self.pipeline.purge(command, replaced, effects);
             }
             Decision::Write(prepared) => {
                 let record = prepared.record.clone();

@@ -44,7 +44,7 @@ impl<'a> Processed<'a> {
         let is_at_floor = self
             .0
             .is_some_and(|(clocks, slice)| clocks.is_at_floor(slice, dot));
-        is_at_floor && self.covers(dot) || failpoints::is_planted(PlantedBug::DropGhostsAtOnce)
+        is_at_floor && self.covers(dot) || failpoints::is_planted(PlantedBug::DropDedupIdsAtOnce)
     }
 
     /// Whether a counter was taken from a record: it was processed, and the record does not name its origin.
@@ -78,7 +78,7 @@ pub(super) fn merge(
         proves_obsolete(|dot| ours.covers(dot), dot, replaces_ours)
     });
     if local.is_none() {
-        let is_known = other.is_settled(|dot| ours.covers(dot));
+        let is_known = other.is_purgeable(|dot| ours.covers(dot));
         let record = match is_stale {
             true => other.encode(),
             false => incoming.clone(),
@@ -95,9 +95,9 @@ pub(super) fn merge(
     }
     let losses = record.merge(&other, rule);
     if let Some(ended) = ended {
-        record.remove_ghosts(&ended);
+        record.remove_dedup_ids(&ended);
     }
-    record.unpin_ghosts(|dot| ours.has_ended(dot));
+    record.unpin_dedup_ids(|dot| ours.has_ended(dot));
     settle(&mut record, &other);
     Ok((Some(record.encode()), losses))
 }

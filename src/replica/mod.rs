@@ -37,7 +37,7 @@ mod summary;
 mod write;
 
 pub use command::{
-    Action, ClientWrite, Command, Delivery, Effect, Exchanged, Prepared, ReplicaReply,
+    Action, ClientWrite, Command, Delivery, Effect, Prepared, PulledRecord, ReplicaReply,
 };
 pub(crate) use excerpt::{Excerpt, siblings_of};
 pub use machine::Replica;

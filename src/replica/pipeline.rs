@@ -21,7 +21,7 @@ use super::summary::Summary;
 use crate::entropy::Entropy;
 use crate::failpoints::{self, PlantedBug};
 use crate::gc::{ClockChange, Clocks, SliceClock};
-use crate::hints::HintRoom;
+use crate::hints::HintQuota;
 use crate::limits::UNWRITTEN_BYTES_MAX;
 use crate::merkle::{Forest, Replaced};
 use crate::node::{NodeId, OperationId, ShardId};
@@ -133,8 +133,8 @@ impl<A: Clone> Pipeline<A> {
     }
 
     /// Takes the time and the room for new hints.
-    pub(super) fn update_hints(&mut self, now: WallTime, room: &Arc<HintRoom>) {
-        self.hints.update(now, room);
+    pub(super) fn update_hints(&mut self, now: WallTime, quota: &Arc<HintQuota>) {
+        self.hints.update(now, quota);
     }
 
     /// Whether there is room for the hint of a record that this replica stores in place of an owner.
@@ -223,7 +223,7 @@ impl<A: Clone> Pipeline<A> {
         if let Some(Change { replaced, record }) = change {
             let digest = Record::digest_unchecked(&record);
             self.trees.replace(key, replaced, digest);
-            let is_news = !matches!(command.action, Action::Forget(_) | Action::Rewrite);
+            let is_news = !matches!(command.action, Action::Purge(_) | Action::Rewrite);
             let observed = self.observed && is_news && command.stands_in_for.is_none();
             self.queue(key, record, ticket, observed);
         }
@@ -257,7 +257,7 @@ impl<A: Clone> Pipeline<A> {
         let durability = match change.missed_by {
             // A hint that is back after a power cut only repeats a delivery.
             [] => Durability::Buffered,
-            _ => Durability::Marked,
+            _ => Durability::SyncLater,
         };
         let open = self.open.as_ref().map(|open| open.ticket);
         let ticket = open.unwrap_or_else(|| self.batch_for(durability, effects));
@@ -273,7 +273,7 @@ impl<A: Clone> Pipeline<A> {
     }
 
     /// Removes a record that is written, and replies once that is, too.
-    pub(super) fn forget(
+    pub(super) fn purge(
         &mut self,
         command: &Command<A>,
         replaced: Replaced,
@@ -304,7 +304,11 @@ impl<A: Clone> Pipeline<A> {
     }
 
     /// Removes marks of slices that an owner has compared since. Nobody waits for it.
-    pub(super) fn remove_marks(&mut self, marks: &[DirtySlice], effects: &mut Vec<Effect<A>>) {
+    pub(super) fn remove_dirty_slices(
+        &mut self,
+        marks: &[DirtySlice],
+        effects: &mut Vec<Effect<A>>,
+    ) {
         if self.open.is_none() {
             self.batch_for(Durability::Buffered, effects);
         }

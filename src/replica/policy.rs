@@ -6,13 +6,15 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
-use super::command::{Action, ClientWrite, Command, Delivery, Exchanged, Prepared, ReplicaReply};
+use super::command::{
+    Action, ClientWrite, Command, Delivery, Prepared, PulledRecord, ReplicaReply,
+};
 use super::finished::FinishedRequests;
 use super::full_disk;
 use super::hints::HintChange;
 use super::merge::{self, Processed};
 use super::mint::Mint;
-use super::pruning::{Last, Settling};
+use super::pruning::{Last, Pruning};
 use super::reply::{RecordReply, ReplicaError};
 use super::stamping::{is_restamped, outranking};
 use super::write::{self, Earlier, Written};
@@ -26,7 +28,7 @@ use crate::message::client::RequestError;
 use crate::node::ShardId;
 use crate::store::{DiskUsage, StoredKey};
 use crate::version::{
-    ConflictRule, ContextSecret, Digest, Dot, Ghosts, Losses, Origin, Record, RecordError, Stamp,
+    ConflictRule, ContextSecret, DedupIds, Digest, Dot, Losses, Origin, Record, RecordError, Stamp,
 };
 
 /// Result of looking up a record.
@@ -78,7 +80,7 @@ pub(super) enum Decision<'a> {
     /// Change the hints of the delivered record, or remove it.
     ChangeHints(HintChange<'a>),
     /// Remove the record: the clocks of all owners say as much.
-    Forget,
+    Purge,
 }
 
 impl Decision<'_> {
@@ -96,8 +98,8 @@ pub(super) struct Policy {
     mint: Mint,
     finished: FinishedRequests,
     /// Keys that were found corrupt and not written since: each has cost one origin.
-    forgotten: BTreeSet<StoredKey>,
-    pub(super) settling: Settling,
+    purged: BTreeSet<StoredKey>,
+    pub(super) pruning: Pruning,
     /// Bytes of records that this burst has sent in replies.
     read_bytes: usize,
     pub(super) counters: ReplicaCounters,
@@ -113,8 +115,8 @@ impl Policy {
             secret,
             mint: Mint::new(entropy, shard),
             finished: FinishedRequests::seeded(entropy.next_u64()),
-            forgotten: BTreeSet::new(),
-            settling: Settling::default(),
+            purged: BTreeSet::new(),
+            pruning: Pruning::default(),
             read_bytes: 0,
             disk: None,
             outranked: None,
@@ -136,7 +138,7 @@ impl Policy {
 
     /// Notes that a key was written: if it is found corrupt again, that costs another origin.
     pub(super) fn written(&mut self, key: &StoredKey) {
-        self.forgotten.remove(key);
+        self.purged.remove(key);
     }
 
     /// Decides on a command for its record.
@@ -163,10 +165,10 @@ impl Policy {
             }
             Action::Merge(record) => self.merge(command, (record, None), found, clocks),
             Action::Exchange(exchanged) => {
-                let Exchanged { record, clock } = &**exchanged;
+                let PulledRecord { record, clock } = &**exchanged;
                 self.merge(command, (record, Some(clock)), found, clocks)
             }
-            Action::Forget(clock) => Self::forget(clock, &found),
+            Action::Purge(clock) => Self::purge(clock, &found),
             Action::Rewrite => match found {
                 Found::Record(record) => Decision::Store(record),
                 Found::Nothing => Decision::Reply(ReplicaReply::Stored(Ok(()))),
@@ -192,13 +194,13 @@ impl Policy {
         entropy: &mut dyn Entropy,
     ) -> bool {
         let claims = failpoints::is_planted(PlantedBug::ClaimForgottenDots);
-        if !matches!(found, Found::Corrupt) || claims || self.forgotten.contains(key) {
+        if !matches!(found, Found::Corrupt) || claims || self.purged.contains(key) {
             return false;
         }
-        if self.forgotten.len() >= CORRUPT_KEYS_MAX {
-            self.forgotten.clear();
+        if self.purged.len() >= CORRUPT_KEYS_MAX {
+            self.purged.clear();
         }
-        self.forgotten.insert(key.clone());
+        self.purged.insert(key.clone());
         self.renew_origin(entropy);
         true
     }
@@ -212,16 +214,16 @@ impl Policy {
 
     /// Removes a record without values, or the ghosts of another one, unless it has changed since it was found
     /// settled.
-    fn forget(clock: &SliceClock, found: &Found) -> Decision<'static> {
+    fn purge(clock: &SliceClock, found: &Found) -> Decision<'static> {
         let record = match found {
             Found::Record(record) => Record::decode_unchecked(record).ok(),
             Found::Nothing | Found::Corrupt => None,
         };
         let covers = |dot| clock.covers(dot);
         match record {
-            Some(record) if record.is_settled(covers) => Decision::Forget,
-            Some(record) if record.has_settled_ghosts(covers) => {
-                Decision::Store(record.without_ghosts().encode())
+            Some(record) if record.is_purgeable(covers) => Decision::Purge,
+            Some(record) if record.has_prunable_dedup_ids(covers) => {
+                Decision::Store(record.without_dedup_ids().encode())
             }
             _ => Decision::Reply(ReplicaReply::Stored(Ok(()))),
         }
@@ -301,7 +303,7 @@ impl Policy {
             }
             if ours.is_owner() {
                 let is_at_floor = |slice, dot| ours.is_at_floor(slice, dot);
-                self.settling
+                self.pruning
                     .settle(&command.key, local, record, is_at_floor);
             }
         };
@@ -337,7 +339,7 @@ impl Policy {
 
     fn count(&mut self, losses: Losses) {
         self.counters.lost += losses.values as u64;
-        self.counters.ghosts_dropped += losses.ghosts as u64;
+        self.counters.dedup_ids_dropped += losses.dedup_ids as u64;
     }
 
     fn write<A>(
@@ -395,7 +397,7 @@ impl Policy {
         let is_at_floor = |slice, dot| ours.is_at_floor(slice, dot);
         let record = &mut written.record;
         let settled = self
-            .settling
+            .pruning
             .settle(&command.key, before, record, is_at_floor);
         written.context.history.forget(&settled);
     }
@@ -419,13 +421,13 @@ impl Policy {
         if let Some(mut ended) = ended {
             // An old context would hand on the ghosts that the scrub has taken from the record.
             if write.context.history.is_within(|dot| ours.has_ended(dot)) {
-                ended.add(&write.context.ghosts);
+                ended.add(&write.context.dedup_ids);
             }
-            written.remove_ghosts(&ended);
+            written.remove_dedup_ids(&ended);
         }
-        written.record.unpin_ghosts(|dot| ours.has_ended(dot));
-        written.context.ghosts.unpin(|dot| ours.has_ended(dot));
-        self.counters.ghosts_dropped += written.ghosts_dropped as u64;
+        written.record.unpin_dedup_ids(|dot| ours.has_ended(dot));
+        written.context.dedup_ids.unpin(|dot| ours.has_ended(dot));
+        self.counters.dedup_ids_dropped += written.dedup_ids_dropped as u64;
         if let Some(dot) = written.dot {
             let finished = (dot, written.stamp);
             self.finished
@@ -453,7 +455,7 @@ impl Policy {
             }
             Some((dot, stamp)) => Some(Earlier::Known(dot, stamp)),
             None => {
-                let replaced = existing.ghosts().contains(request);
+                let replaced = existing.dedup_ids().contains(request);
                 replaced.then_some(Earlier::Replaced)
             }
         }
@@ -479,7 +481,7 @@ fn without_taken<'a>(
     }
     let mut write = write.clone();
     match taken.len() == write.context.history.len() {
-        true => write.context.ghosts = Ghosts::default(),
+        true => write.context.dedup_ids = DedupIds::default(),
         false => write.context.history.forget(&taken),
     }
     Cow::Owned(write)

@@ -9,13 +9,13 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use crate::failpoints::{self, PlantedBug};
-use crate::limits::{COUNTERS_KEPT_MAX, SETTLING_KEYS_MAX};
+use crate::limits::{COUNTERS_KEPT_MAX, PRUNING_KEYS_MAX};
 use crate::store::{SliceId, StoredKey};
 use crate::version::{Dot, History, Origin, Record};
 
 /// Keys with many counters.
 #[derive(Debug, Default)]
-pub(super) struct Settling {
+pub(super) struct Pruning {
     keys: BTreeMap<StoredKey, Counters>,
     /// Keys for which there was no room.
     refused: usize,
@@ -34,7 +34,7 @@ struct Counters {
     replaced: Last,
 }
 
-impl Settling {
+impl Pruning {
     /// Takes counters from a record that has many, and returns them. `before` is the record before the change;
     /// every owner has processed the dots at the floor of a slice.
     pub(super) fn settle(
@@ -70,9 +70,9 @@ impl Settling {
         before: Option<&Bytes>,
         is_at_floor: impl Fn(SliceId, Dot) -> bool,
     ) -> bool {
-        if self.keys.len() >= SETTLING_KEYS_MAX {
+        if self.keys.len() >= PRUNING_KEYS_MAX {
             self.refused += 1;
-            if self.refused.is_multiple_of(SETTLING_KEYS_MAX) {
+            if self.refused.is_multiple_of(PRUNING_KEYS_MAX) {
                 // Their next write settles them without it.
                 self.keys.retain(|key, counters| {
                     let seen = &counters.seen;
@@ -139,10 +139,10 @@ mod tests {
     }
 
     /// What is left of a change, where the floor covers the origins up to `floor`.
-    fn left(settling: &mut Settling, before: &Record, after: &Record, floor: u64) -> Record {
+    fn left(pruning: &mut Pruning, before: &Record, after: &Record, floor: u64) -> Record {
         let mut after = after.clone();
         let at_floor = |_, dot: Dot| dot.origin.0 <= floor;
-        settling.settle(&key(), Some(&before.encode()), &mut after, at_floor);
+        pruning.settle(&key(), Some(&before.encode()), &mut after, at_floor);
         after
     }
 
@@ -153,23 +153,23 @@ mod tests {
 
     #[test]
     fn a_write_takes_the_counters_that_every_owner_had_processed_before() {
-        let (mut settling, before) = (Settling::default(), written());
+        let (mut pruning, before) = (Pruning::default(), written());
         let after = write(&before, 99);
-        let all = left(&mut settling, &before, &after, ORIGINS - 1);
+        let all = left(&mut pruning, &before, &after, ORIGINS - 1);
         assert_eq!(all, after);
-        let left = origins(&left(&mut settling, &before, &after, ORIGINS));
+        let left = origins(&left(&mut pruning, &before, &after, ORIGINS));
         assert_eq!(left, [ORIGINS, 99], "others may still have the last value");
-        assert!(settling.keys.is_empty());
+        assert!(pruning.keys.is_empty());
     }
 
     /// Else it would keep all its counters for ever.
     #[test]
     fn a_key_that_is_always_written_loses_what_it_had_replaced_at_some_earlier_time() {
-        let (mut settling, mut before) = (Settling::default(), written());
+        let (mut pruning, mut before) = (Pruning::default(), written());
         for next in ORIGINS + 1..ORIGINS + 10 {
             let after = write(&before, next);
             // The floor is always behind the last two writes.
-            before = left(&mut settling, &before, &after, next - 3);
+            before = left(&mut pruning, &before, &after, next - 3);
             let left = origins(&before);
             let is_short = (left.len() as u64) < ORIGINS;
             assert_eq!(is_short, next >= ORIGINS + 3, "{next}: {left:?}");
@@ -178,26 +178,26 @@ mod tests {
 
     #[test]
     fn a_record_with_few_counters_keeps_them() {
-        let (mut settling, before) = (Settling::default(), write(&Record::new(), 1));
+        let (mut pruning, before) = (Pruning::default(), write(&Record::new(), 1));
         let after = write(&before, 2);
-        assert_eq!(left(&mut settling, &before, &after, u64::MAX), after);
+        assert_eq!(left(&mut pruning, &before, &after, u64::MAX), after);
     }
 
     #[test]
     fn keys_that_nobody_writes_make_room_once_they_are_at_the_floor() {
-        let (mut settling, before) = (Settling::default(), written());
+        let (mut pruning, before) = (Pruning::default(), written());
         let mut touch = |number: usize, floor: u64| {
             let partition = PartitionId(0);
             let slice = SliceId { partition, n: 3 };
             let key = StoredKey::new(slice, KeyHash(number as u64), BucketId(0), b"");
             let at_floor = |_, dot: Dot| dot.origin.0 <= floor;
             let mut after = write(&before, 99);
-            settling.settle(&key, Some(&before.encode()), &mut after, at_floor);
-            settling.keys.len()
+            pruning.settle(&key, Some(&before.encode()), &mut after, at_floor);
+            pruning.keys.len()
         };
-        let full = (0..2 * SETTLING_KEYS_MAX).map(|number| touch(number, 0));
-        assert_eq!(full.max(), Some(SETTLING_KEYS_MAX));
-        let emptied = (0..SETTLING_KEYS_MAX).map(|number| touch(usize::MAX - number, 99));
+        let full = (0..2 * PRUNING_KEYS_MAX).map(|number| touch(number, 0));
+        assert_eq!(full.max(), Some(PRUNING_KEYS_MAX));
+        let emptied = (0..PRUNING_KEYS_MAX).map(|number| touch(usize::MAX - number, 99));
         assert_eq!(emptied.min(), Some(0));
     }
 }

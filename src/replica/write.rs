@@ -19,14 +19,14 @@ pub(super) struct Written {
     pub(super) stamp: Stamp,
     pub(super) context: Context,
     /// Ghosts dropped for newer ones.
-    pub(super) ghosts_dropped: usize,
+    pub(super) dedup_ids_dropped: usize,
 }
 
 impl Written {
     /// Removes the ghosts whose writes have ended, from the context too: it would hand them on.
-    pub(super) fn remove_ghosts(&mut self, ended: &EndedWrites) {
-        self.record.remove_ghosts(ended);
-        self.context.ghosts.remove(ended);
+    pub(super) fn remove_dedup_ids(&mut self, ended: &EndedWrites) {
+        self.record.remove_dedup_ids(ended);
+        self.context.dedup_ids.remove(ended);
     }
 }
 
@@ -53,7 +53,7 @@ pub(super) fn repeat(mut record: Record, write: &ClientWrite, earlier: Earlier) 
             let obsolete = obsolete_of(record.history(), record.versions());
             seen.history.join(&obsolete);
             // They may include a delete without the dot of its value, which is then known by its id.
-            seen.ghosts.join(record.ghosts());
+            seen.dedup_ids.join(record.dedup_ids());
             (None, Stamp::ZERO)
         }
     };
@@ -63,7 +63,7 @@ pub(super) fn repeat(mut record: Record, write: &ClientWrite, earlier: Earlier) 
         dot,
         stamp,
         context,
-        ghosts_dropped: 0,
+        dedup_ids_dropped: 0,
     }
 }
 
@@ -99,7 +99,7 @@ pub(super) fn apply(
         dot,
         stamp,
         context,
-        ghosts_dropped: losses.ghosts,
+        dedup_ids_dropped: losses.dedup_ids,
     })
 }
 
@@ -228,10 +228,10 @@ fn answered_context(
     // Not the record's stamp: it may be that of a newer value, which the client has not seen.
     let stamp = seen.stamp.max(stamp);
     let own = record.written_by(write.request);
-    let (mut history, mut ghosts) = (seen.history, seen.ghosts);
+    let (mut history, mut dedup_ids) = (seen.history, seen.dedup_ids);
     if record.versions().len() == usize::from(own.is_some()) {
         history.join(record.history());
-        ghosts.join(record.ghosts());
+        dedup_ids.join(record.dedup_ids());
     } else {
         let attempts = own.into_iter().flat_map(Version::dots);
         attempts.chain(dot).for_each(|dot| history.insert(dot));
@@ -239,15 +239,15 @@ fn answered_context(
     // A delete leaves no version that another attempt could bring back.
     let repeated = write.repeated && write.value.is_some();
     if repeated || own.is_some_and(|own| own.repeated) {
-        ghosts.insert(write.request);
+        dedup_ids.insert(write.request);
         if let Some(dot) = own.map(|own| own.dot).or(dot) {
-            ghosts.pin(write.request, dot);
+            dedup_ids.pin(write.request, dot);
         }
     }
     Context {
         history,
         stamp,
-        ghosts,
+        dedup_ids,
     }
 }
 
@@ -373,7 +373,7 @@ mod tests {
         assert_eq!(deleted.dot, Some(dot(2)));
         assert!(deleted.context.history.contains(dot(2)));
         assert_eq!(deleted.record.siblings(), 0);
-        assert!(deleted.record.ghosts().contains(RequestId::new(1)));
+        assert!(deleted.record.dedup_ids().contains(RequestId::new(1)));
     }
 
     /// A record with a value of another origin, which no writer of these tests has seen.

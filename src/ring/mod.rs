@@ -145,7 +145,7 @@ impl Ring {
     }
 
     /// Whether a node is a new owner of a slice whose old owners still reply to reads.
-    pub fn takes_over(&self, slice: SliceId, node: NodeId) -> bool {
+    pub fn gains(&self, slice: SliceId, node: NodeId) -> bool {
         let placement = self.placement(slice);
         let is_new = placement.owners().contains(&node) && !placement.readers().contains(&node);
         is_new && self.layout.view().phase <= Phase::Copying
@@ -153,7 +153,7 @@ impl Ring {
 
     /// Whether a change is open in which no member is lost.
     pub fn only_moves(&self) -> bool {
-        self.layout.view().phase != Phase::Settled && self.layout.lost().is_empty()
+        self.layout.view().phase != Phase::Stable && self.layout.lost().is_empty()
     }
 
     /// The owners of a slice but for one node.

@@ -42,7 +42,7 @@ pub enum Durability {
     /// Written to the kernel: a crash of the process loses nothing, a power cut may.
     Buffered,
     /// As `Buffered`, but synced by the next group commit, without anyone waiting.
-    Marked,
+    SyncLater,
     /// On the disk: the log was synced after it was written.
     Synced,
 }

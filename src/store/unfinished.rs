@@ -199,7 +199,7 @@ mod tests {
         }
     }
 
-    use Durability::{Buffered, Marked, Synced};
+    use Durability::{Buffered, SyncLater, Synced};
 
     #[test]
     fn a_buffered_batch_does_not_overtake_a_synced_one_of_its_shard() {
@@ -208,7 +208,7 @@ mod tests {
             &mut unfinished,
             0,
             &sink,
-            &[Buffered, Marked, Synced, Buffered],
+            &[Buffered, SyncLater, Synced, Buffered],
         );
         deliver(unfinished.after_write());
         assert_eq!(sink.tickets(), [vec![0, 1]]);

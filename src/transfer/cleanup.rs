@@ -13,7 +13,7 @@ impl Cleanup {
     /// A pass is due after each layout change. Records that arrive later come from nodes with an older layout, and can't
     /// be told from the records of a fallback: a member with hints waits until it has none.
     pub fn is_due(&self, view: View, is_member: bool, has_hints: bool) -> bool {
-        let has_changed = view.epoch > 1 && view.phase == Phase::Settled;
+        let has_changed = view.epoch > 1 && view.phase == Phase::Stable;
         has_changed && (self.done != Some(view) || !(is_member && has_hints))
     }
 
@@ -30,7 +30,7 @@ mod tests {
 
     const VIEW: View = View {
         epoch: 2,
-        phase: Phase::Settled,
+        phase: Phase::Stable,
     };
 
     fn pass(tried: u32, delivered: u32) -> Delivered {

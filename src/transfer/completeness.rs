@@ -6,7 +6,7 @@
 //!    └───────────── a peer remembers more than the store has: check ◄──────────────┘
 //! ```
 
-use super::{Rebuild, SliceState, StoreMark};
+use super::{Rebuild, SliceState, StoreState};
 use crate::node::NodeId;
 use crate::repair::Exchanged;
 use crate::ring::Ring;
@@ -17,45 +17,45 @@ use crate::store::{SliceId, StoreAge};
 pub struct Completeness {
     node: NodeId,
     /// The mark, which may not be saved yet.
-    pub mark: StoreMark,
+    pub store_state: StoreState,
     /// What the rebuild knows of other owners.
     pub progress: Rebuild,
-    is_new: bool,
+    is_rebuilding: bool,
 }
 
 impl Completeness {
     /// The state of a node's store that has this mark on its disk.
-    pub fn new(node: NodeId, mark: StoreMark) -> Self {
+    pub fn new(node: NodeId, store_state: StoreState) -> Self {
         let mut progress = Rebuild::new(node);
-        if mark.has_lost {
+        if store_state.has_lost {
             progress.begin();
         }
         Self {
             node,
-            is_new: !mark.is_complete,
-            mark,
+            is_rebuilding: !store_state.is_complete,
+            store_state,
             progress,
         }
     }
 
     /// Whether the store is new or was rolled back, and no saved mark says yet that it is complete.
-    pub fn is_new(&self) -> bool {
-        self.is_new
+    pub fn is_rebuilding(&self) -> bool {
+        self.is_rebuilding
     }
 
     /// Takes the age that a peer remembers of this store. Returns whether the rebuild begins again.
     pub fn check(&mut self, remembered: StoreAge) -> bool {
-        let has_lost = self.mark.check(remembered);
+        let has_lost = self.store_state.check(remembered);
         if has_lost {
             self.progress.begin();
-            self.is_new = true;
+            self.is_rebuilding = true;
         }
         has_lost
     }
 
     /// Notes the end of an exchange.
     pub fn exchanged(&mut self, peer: NodeId, exchanged: &Exchanged) {
-        if self.is_new {
+        if self.is_rebuilding {
             self.progress.exchanged(peer, exchanged);
         }
     }
@@ -63,7 +63,7 @@ impl Completeness {
     /// The state of a slice while the store is new.
     pub fn state_of(&self, ring: &Ring, slice: SliceId) -> SliceState {
         let layout = ring.layout();
-        if self.mark.is_behind(layout) {
+        if self.store_state.is_behind(layout) {
             return SliceState::Missing;
         }
         let owners = layout.readers_and_lost(slice.partition, slice.n);
@@ -74,19 +74,21 @@ impl Completeness {
     /// Marks the store as complete if all its slices are. Returns whether it has: the mark has to be saved then.
     pub fn complete(&mut self, ring: &Ring) -> bool {
         let mut slices = ring.slices_of(self.node, self.node).into_iter();
-        if !self.is_new || slices.any(|slice| self.state_of(ring, slice) != SliceState::Complete) {
+        if !self.is_rebuilding
+            || slices.any(|slice| self.state_of(ring, slice) != SliceState::Complete)
+        {
             return false;
         }
-        if self.mark.has_lost {
-            self.mark.lost_vote_after = ring.layout().view().epoch;
+        if self.store_state.has_lost {
+            self.store_state.lost_vote_after = ring.layout().view().epoch;
         }
-        (self.mark.is_complete, self.mark.has_lost) = (true, false);
+        (self.store_state.is_complete, self.store_state.has_lost) = (true, false);
         true
     }
 
     /// Notes that the mark is saved. The store stays new if a loss was found meanwhile.
     pub fn end(&mut self) {
-        self.is_new = !self.mark.is_complete;
+        self.is_rebuilding = !self.store_state.is_complete;
     }
 }
 
@@ -96,14 +98,14 @@ mod tests {
 
     use super::*;
     use crate::bucket::Bucket;
-    use crate::layout::{Layout, Member};
-    use crate::message::hello::StoreState;
+    use crate::layout::{Layout, LayoutMember};
+    use crate::message::hello::RebuildState;
     use crate::node::{IncarnationId, StoreId};
 
     const NODE: NodeId = NodeId(1);
 
     fn ring() -> Ring {
-        let member = |node| Member {
+        let member = |node| LayoutMember {
             node: NodeId(node),
             client: String::new(),
             bridge: String::new(),
@@ -112,15 +114,15 @@ mod tests {
         Ring::new(Arc::new(layout), [Bucket::default_bucket(3)])
     }
 
-    fn mark(store: u64) -> StoreMark {
-        StoreMark::default().started(StoreId(store), IncarnationId(1))
+    fn store_state(store: u64) -> StoreState {
+        StoreState::default().started(StoreId(store), IncarnationId(1))
     }
 
     fn merge_all(store: &mut Completeness) {
         let exchanged = Exchanged {
             readable: ring().slices_of(NODE, NODE).into_iter().collect(),
             includes_queued: true,
-            state: StoreState::Complete,
+            state: RebuildState::Complete,
             ..Exchanged::default()
         };
         store.exchanged(NodeId(2), &exchanged);
@@ -129,22 +131,22 @@ mod tests {
 
     /// A new store that has merged the records of both other owners.
     fn merged() -> Completeness {
-        let mut store = Completeness::new(NODE, mark(1));
+        let mut store = Completeness::new(NODE, store_state(1));
         assert!(!store.complete(&ring()));
         merge_all(&mut store);
         store
     }
 
     fn find_loss(store: &mut Completeness) {
-        assert!(store.check(mark(2).age().unwrap()));
+        assert!(store.check(store_state(2).age().unwrap()));
     }
 
     #[test]
     fn a_store_is_new_until_its_mark_is_saved() {
         let mut store = merged();
-        assert!(store.complete(&ring()) && store.is_new());
+        assert!(store.complete(&ring()) && store.is_rebuilding());
         store.end();
-        assert!(!store.is_new() && !store.complete(&ring()));
+        assert!(!store.is_rebuilding() && !store.complete(&ring()));
     }
 
     #[test]
@@ -154,7 +156,10 @@ mod tests {
         assert!(!store.complete(&ring()));
         merge_all(&mut store);
         assert!(store.complete(&ring()));
-        assert_eq!(store.mark.lost_vote_after, ring().layout().view().epoch);
+        assert_eq!(
+            store.store_state.lost_vote_after,
+            ring().layout().view().epoch
+        );
     }
 
     #[test]
@@ -163,6 +168,6 @@ mod tests {
         assert!(store.complete(&ring()));
         find_loss(&mut store);
         store.end();
-        assert!(store.is_new() && store.mark.has_lost);
+        assert!(store.is_rebuilding() && store.store_state.has_lost);
     }
 }

@@ -8,6 +8,6 @@ mod store_state;
 
 pub use cleanup::Cleanup;
 pub use completeness::Completeness;
-pub use rebalance::Takeover;
+pub use rebalance::Rebalance;
 pub use rebuild::{Rebuild, SliceState};
-pub use store_state::StoreMark;
+pub use store_state::StoreState;

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::cluster::Move;
 use crate::layout::{Phase, View};
 use crate::membership::MemberList;
-use crate::message::hello::StoreState;
+use crate::message::hello::RebuildState;
 use crate::node::NodeId;
 use crate::repair::Exchanged;
 use crate::ring::Ring;
@@ -17,7 +17,7 @@ use crate::store::SliceId;
 
 /// What a node has copied of its new slices.
 #[derive(Clone, Debug, Default)]
-pub struct Takeover {
+pub struct Rebalance {
     epoch: u64,
     /// By slice, the old owners whose records are merged, and whether these were all that they had.
     merged: BTreeMap<SliceId, BTreeMap<NodeId, bool>>,
@@ -25,7 +25,7 @@ pub struct Takeover {
     asked: BTreeSet<NodeId>,
 }
 
-impl Takeover {
+impl Rebalance {
     /// The slices that a node gains in the open change.
     pub fn slices(ring: &Ring, node: NodeId) -> BTreeSet<SliceId> {
         gained(ring, node).map(|moved| moved.slice).collect()
@@ -40,12 +40,12 @@ impl Takeover {
     /// Takes an exchange with a peer.
     pub fn exchanged(&mut self, peer: NodeId, view: View, exchanged: &Exchanged) {
         let (epoch, phase) = (view.epoch, Phase::Copying);
-        if view.phase == Phase::Settled || exchanged.view < (View { epoch, phase }) {
+        if view.phase == Phase::Stable || exchanged.view < (View { epoch, phase }) {
             return;
         }
         self.follow(epoch);
         self.asked.insert(peer);
-        if exchanged.state != StoreState::Complete || !exchanged.knows_all {
+        if exchanged.state != RebuildState::Complete || !exchanged.knows_all {
             // The peer may have lost writes that were acknowledged with its help, or has slices of a bucket that this
             // node has not heard of.
             return;
@@ -117,7 +117,7 @@ mod tests {
     use super::*;
     use crate::bucket::Bucket;
     use crate::key::PartitionId;
-    use crate::layout::{Epoch, Layout, LayoutState, Lineage, Member, Turn};
+    use crate::layout::{Epoch, Layout, LayoutMember, LayoutState, Lineage, Revision};
     use crate::membership::{self, MemberState};
 
     const SLICE: SliceId = SliceId {
@@ -127,7 +127,7 @@ mod tests {
 
     /// Node 4 takes the place of node 1.
     fn ring() -> Ring {
-        let member = |node| Member {
+        let member = |node| LayoutMember {
             node: NodeId(node),
             client: String::new(),
             bridge: String::new(),
@@ -135,12 +135,12 @@ mod tests {
         let former = Epoch::first((1..=3).map(member).collect(), 0);
         let epoch = Epoch {
             number: 2,
-            after: Turn::default(),
+            after: Revision::default(),
             metadata: Metadata::default(),
             lineage: Lineage::default(),
             members: (1..=4).map(member).collect(),
             owners: vec![[4, 2, 3].map(NodeId).to_vec()],
-            departed: Vec::new(),
+            decommissioned: Vec::new(),
             candidates: Vec::new(),
             history: Vec::new(),
         };
@@ -152,7 +152,7 @@ mod tests {
         Ring::new(Arc::new(Layout::new(state)), [Bucket::default_bucket(3)])
     }
 
-    fn exchanged(phase: Phase, state: StoreState, is_whole: bool) -> Exchanged {
+    fn exchanged(phase: Phase, state: RebuildState, is_whole: bool) -> Exchanged {
         let complete = is_whole.then(|| (SLICE, Arc::default()));
         Exchanged {
             view: View { epoch: 2, phase },
@@ -173,20 +173,20 @@ mod tests {
         for node in lost {
             list.merge(membership::Member::new(NodeId(*node), MemberState::Removed));
         }
-        let (mut takeover, ring) = (Takeover::default(), ring());
+        let (mut rebalance, ring) = (Rebalance::default(), ring());
         let view = ring.layout().view();
         for (peer, exchanged) in exchanges {
-            takeover.exchanged(NodeId(*peer), view, exchanged);
+            rebalance.exchanged(NodeId(*peer), view, exchanged);
         }
         for peer in 1..=3 {
-            takeover.failed(NodeId(peer), view);
+            rebalance.failed(NodeId(peer), view);
         }
-        takeover.missing(&ring, &list, NodeId(4))
+        rebalance.missing(&ring, &list, NodeId(4))
     }
 
     #[test]
     fn a_new_owner_needs_the_records_of_enough_old_ones() {
-        let whole = || exchanged(Phase::Copying, StoreState::Complete, true);
+        let whole = || exchanged(Phase::Copying, RebuildState::Complete, true);
         assert_eq!(missing(&[]), 1);
         assert_eq!(missing(&[(1, whole())]), 1, "2 and 3 may have a write");
         assert_eq!(missing(&[(1, whole()), (3, whole())]), 0);
@@ -195,16 +195,16 @@ mod tests {
             1,
             "4 is no old owner"
         );
-        let part = || exchanged(Phase::Copying, StoreState::Complete, false);
+        let part = || exchanged(Phase::Copying, RebuildState::Complete, false);
         assert_eq!(missing(&[(1, whole()), (3, part())]), 1);
         assert_eq!(missing(&[(1, whole()), (2, part()), (3, part())]), 0);
     }
 
     #[test]
     fn a_peer_that_may_still_count_for_earlier_writes_is_asked_again() {
-        let early = exchanged(Phase::WritingBoth, StoreState::Complete, true);
-        let new = exchanged(Phase::Copying, StoreState::Partial, true);
-        let whole = exchanged(Phase::Copying, StoreState::Complete, true);
+        let early = exchanged(Phase::WritingBoth, RebuildState::Complete, true);
+        let new = exchanged(Phase::Copying, RebuildState::Partial, true);
+        let whole = exchanged(Phase::Copying, RebuildState::Complete, true);
         for other in [early, new] {
             assert_eq!(missing(&[(1, whole.clone()), (3, other)]), 1);
         }
@@ -212,26 +212,26 @@ mod tests {
 
     #[test]
     fn each_old_owner_is_asked_once() {
-        let (mut takeover, ring, list) = (Takeover::default(), ring(), MemberList::default());
+        let (mut rebalance, ring, list) = (Rebalance::default(), ring(), MemberList::default());
         for peer in [1, 3].map(NodeId) {
-            let whole = exchanged(Phase::Copying, StoreState::Complete, true);
-            takeover.exchanged(peer, ring.layout().view(), &whole);
+            let whole = exchanged(Phase::Copying, RebuildState::Complete, true);
+            rebalance.exchanged(peer, ring.layout().view(), &whole);
         }
-        let missing = takeover.missing(&ring, &list, NodeId(4));
+        let missing = rebalance.missing(&ring, &list, NodeId(4));
         assert_eq!(missing, 1, "2 may have a write with w = 1");
-        takeover.failed(NodeId(2), ring.layout().view());
-        assert_eq!(takeover.missing(&ring, &list, NodeId(4)), 0);
+        rebalance.failed(NodeId(2), ring.layout().view());
+        assert_eq!(rebalance.missing(&ring, &list, NodeId(4)), 0);
     }
 
     #[test]
     fn an_old_owner_takes_nothing_over() {
-        let (takeover, list) = (Takeover::default(), MemberList::default());
-        assert_eq!(takeover.missing(&ring(), &list, NodeId(2)), 0);
+        let (rebalance, list) = (Rebalance::default(), MemberList::default());
+        assert_eq!(rebalance.missing(&ring(), &list, NodeId(2)), 0);
     }
 
     #[test]
     fn a_lost_owner_has_no_records_to_wait_for_and_proves_nothing() {
-        let whole = || exchanged(Phase::Copying, StoreState::Complete, true);
+        let whole = || exchanged(Phase::Copying, RebuildState::Complete, true);
         assert_eq!(
             missing_without(&[1], &[(2, whole())]),
             1,

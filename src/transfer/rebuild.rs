@@ -11,7 +11,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::message::hello::StoreState;
+use crate::message::hello::RebuildState;
 use crate::node::NodeId;
 use crate::repair::Exchanged;
 use crate::store::SliceId;
@@ -63,11 +63,11 @@ impl Rebuild {
     }
 
     /// Notes that a peer has connected.
-    pub fn heard(&mut self, peer: NodeId, state: StoreState) {
-        self.peers.insert(peer, state != StoreState::Complete);
+    pub fn heard(&mut self, peer: NodeId, state: RebuildState) {
+        self.peers.insert(peer, state != RebuildState::Complete);
         match state {
-            StoreState::Empty => _ = self.empty.insert(peer),
-            StoreState::Partial | StoreState::Complete => _ = self.empty.remove(&peer),
+            RebuildState::Empty => _ = self.empty.insert(peer),
+            RebuildState::Partial | RebuildState::Complete => _ = self.empty.remove(&peer),
         }
     }
 
@@ -77,7 +77,7 @@ impl Rebuild {
             return;
         }
         // A new peer may be complete later, with records that it did not have yet.
-        let was_complete = exchanged.state == StoreState::Complete;
+        let was_complete = exchanged.state == RebuildState::Complete;
         for slice in &exchanged.readable {
             let were_all = was_complete && exchanged.complete.contains_key(slice);
             self.merged(*slice, peer, were_all);
@@ -139,7 +139,7 @@ mod tests {
     const OWNERS: [NodeId; 5] = [NodeId(1), NodeId(2), NodeId(3), NodeId(4), NodeId(5)];
 
     /// The store of node 1, after it has heard of these nodes and merged their records.
-    fn rebuild(heard: &[(u64, StoreState)], merged: &[u64]) -> Rebuild {
+    fn rebuild(heard: &[(u64, RebuildState)], merged: &[u64]) -> Rebuild {
         let mut rebuild = Rebuild::new(NodeId(1));
         let heard = heard.iter();
         heard.for_each(|(peer, state)| rebuild.heard(NodeId(*peer), *state));
@@ -148,7 +148,7 @@ mod tests {
         rebuild
     }
 
-    fn state(n: usize, w: usize, heard: &[(u64, StoreState)], merged: &[u64]) -> SliceState {
+    fn state(n: usize, w: usize, heard: &[(u64, RebuildState)], merged: &[u64]) -> SliceState {
         state_of(&rebuild(heard, merged), &OWNERS[..n], w)
     }
 
@@ -159,7 +159,7 @@ mod tests {
     /// Else no new owner could copy from it, and the change would never end.
     #[test]
     fn a_store_does_not_wait_for_owners_that_are_lost_for_good() {
-        let mut rebuild = rebuild(&[(2, StoreState::Complete)], &[]);
+        let mut rebuild = rebuild(&[(2, RebuildState::Complete)], &[]);
         rebuild.begin();
         let lost = BTreeSet::from([NodeId(2)]);
         let state = |owners| rebuild.state(SLICE, &OWNERS[..owners], 2, &lost);
@@ -169,7 +169,7 @@ mod tests {
 
     #[test]
     fn an_empty_store_needs_the_records_of_so_many_owners_that_one_has_each_write() {
-        let (old, new) = (StoreState::Complete, StoreState::Partial);
+        let (old, new) = (RebuildState::Complete, RebuildState::Partial);
         let (missing, complete) = (SliceState::Missing, SliceState::Complete);
         assert_eq!(state(3, 2, &[], &[]), missing, "it knows of nobody");
         assert_eq!(
@@ -192,12 +192,12 @@ mod tests {
 
     #[test]
     fn a_new_cluster_replies_before_all_its_nodes_have_started() {
-        let (old, new) = (StoreState::Complete, StoreState::Partial);
+        let (old, new) = (RebuildState::Complete, RebuildState::Partial);
         assert_eq!(state(3, 2, &[(2, new)], &[]), SliceState::Missing);
         assert_eq!(state(3, 2, &[(2, new)], &[2]), SliceState::First);
-        let empty = (2, StoreState::Empty);
+        let empty = (2, RebuildState::Empty);
         assert_eq!(state(3, 2, &[empty], &[]), SliceState::First);
-        let both = [empty, (3, StoreState::Empty)];
+        let both = [empty, (3, RebuildState::Empty)];
         assert_eq!(state(3, 2, &both, &[]), SliceState::Complete);
         let data = [(2, new), (3, old)];
         assert_eq!(state(3, 2, &data, &[2]), SliceState::Missing, "3 has data");
@@ -211,7 +211,7 @@ mod tests {
 
     #[test]
     fn a_store_that_has_lost_data_is_in_no_new_cluster() {
-        let heard = [(2, StoreState::Partial)];
+        let heard = [(2, RebuildState::Partial)];
         let mut rebuild = rebuild(&heard, &[]);
         rebuild.begin();
         rebuild.merged(SLICE, NodeId(2), true);
@@ -229,7 +229,7 @@ mod tests {
     #[test]
     fn a_corrupt_record_holds_nothing_up_once_all_others_are_merged() {
         let mut rebuild = rebuild(
-            &[(2, StoreState::Complete), (3, StoreState::Complete)],
+            &[(2, RebuildState::Complete), (3, RebuildState::Complete)],
             &[3],
         );
         rebuild.merged(SLICE, NodeId(2), false);
@@ -239,7 +239,7 @@ mod tests {
 
     #[test]
     fn an_exchange_counts_only_with_the_queued_records_of_the_peer() {
-        let mut rebuild = rebuild(&[(2, StoreState::Complete)], &[]);
+        let mut rebuild = rebuild(&[(2, RebuildState::Complete)], &[]);
         for (includes_queued, state) in [(false, SliceState::Missing), (true, SliceState::Complete)]
         {
             let exchanged = Exchanged {
@@ -255,10 +255,10 @@ mod tests {
     /// A write may be on 1, 2 and 5, of which the first two have lost their disks.
     #[test]
     fn a_peer_that_was_merged_while_it_was_new_has_to_be_merged_again() {
-        let old = StoreState::Complete;
+        let old = RebuildState::Complete;
         let mut rebuild = rebuild(&[(2, old), (3, old), (4, old)], &[3, 4]);
         for (state, expected) in [
-            (StoreState::Partial, SliceState::Missing),
+            (RebuildState::Partial, SliceState::Missing),
             (old, SliceState::Complete),
         ] {
             let exchanged = Exchanged {

@@ -23,7 +23,7 @@ use crate::store::StoreAge;
 
 /// The mark, which a new store lacks.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct StoreMark {
+pub struct StoreState {
     /// Whether the store has every acknowledged write of its slices.
     pub is_complete: bool,
     /// Whether it surely had writes that it lacks: then its cluster is not new.
@@ -38,7 +38,7 @@ pub struct StoreMark {
     peers: BTreeMap<NodeId, StoreAge>,
 }
 
-impl StoreMark {
+impl StoreState {
     /// Its key in the family of node metadata.
     pub const KEY: &'static [u8] = b"store-mark";
 
@@ -163,26 +163,30 @@ impl StoreMark {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::layout::Member;
+    use crate::layout::LayoutMember;
 
-    fn started(mark: StoreMark, incarnation: u64) -> StoreMark {
-        mark.started(StoreId(1), IncarnationId(incarnation))
+    fn started(store_state: StoreState, incarnation: u64) -> StoreState {
+        store_state.started(StoreId(1), IncarnationId(incarnation))
     }
 
     /// A complete store after a start and so many comparisons, and the age that its peers remember.
-    fn grown(mark: StoreMark, incarnation: u64, comparisons: u64) -> (StoreMark, StoreAge) {
-        let mut mark = started(mark, incarnation);
-        mark.is_complete = true;
-        (0..comparisons).for_each(|_| _ = mark.compare());
-        let age = mark.age().unwrap();
-        (mark, age)
+    fn grown(
+        store_state: StoreState,
+        incarnation: u64,
+        comparisons: u64,
+    ) -> (StoreState, StoreAge) {
+        let mut store_state = started(store_state, incarnation);
+        store_state.is_complete = true;
+        (0..comparisons).for_each(|_| _ = store_state.compare());
+        let age = store_state.age().unwrap();
+        (store_state, age)
     }
 
     #[test]
     fn a_store_that_goes_on_is_complete() {
-        let (mut mark, age) = grown(StoreMark::default(), 1, 5);
-        assert!(!mark.check(age), "a new connection");
-        let mut restarted = started(mark, 2);
+        let (mut store_state, age) = grown(StoreState::default(), 1, 5);
+        assert!(!store_state.check(age), "a new connection");
+        let mut restarted = started(store_state, 2);
         assert!(!restarted.check(age));
         let many = (3..200).fold(restarted, started);
         assert!(!many.clone().check(age), "long ago");
@@ -191,8 +195,8 @@ mod tests {
 
     #[test]
     fn an_old_copy_is_found_however_long_it_runs() {
-        let (copy, _) = grown(StoreMark::default(), 1, 5);
-        let (older, same_start) = grown(StoreMark::default(), 1, 9);
+        let (copy, _) = grown(StoreState::default(), 1, 5);
+        let (older, same_start) = grown(StoreState::default(), 1, 9);
         let (_, later_start) = grown(older, 2, 1);
         for remembered in [same_start, later_start] {
             let (mut restored, _) = grown(copy.clone(), 3, 1000);
@@ -205,8 +209,8 @@ mod tests {
 
     #[test]
     fn a_new_store_learns_that_its_node_had_another() {
-        let (_, remembered) = grown(StoreMark::default(), 1, 5);
-        let mut new = StoreMark::default().started(StoreId(2), IncarnationId(2));
+        let (_, remembered) = grown(StoreState::default(), 1, 5);
+        let mut new = StoreState::default().started(StoreId(2), IncarnationId(2));
         assert!(new.check(remembered) && new.has_lost);
         assert!(!new.check(remembered), "it is known by then");
         (new.is_complete, new.has_lost) = (true, false);
@@ -215,7 +219,7 @@ mod tests {
 
     #[test]
     fn a_copy_of_a_replaced_store_is_rebuilt_once() {
-        let (mut copy, age) = grown(StoreMark::default(), 1, 5);
+        let (mut copy, age) = grown(StoreState::default(), 1, 5);
         let store = StoreId(2);
         let successor = StoreAge { store, ..age };
         assert!(copy.check(successor) && !copy.is_complete);
@@ -225,13 +229,13 @@ mod tests {
 
     #[test]
     fn a_new_store_that_was_alone_learns_that_it_is_not_complete() {
-        let (_, remembered) = grown(StoreMark::default(), 1, 5);
-        let mut alone = StoreMark::default().started(StoreId(2), IncarnationId(2));
+        let (_, remembered) = grown(StoreState::default(), 1, 5);
+        let mut alone = StoreState::default().started(StoreId(2), IncarnationId(2));
         alone.is_complete = true;
         assert!(alone.check(remembered));
         assert!(!alone.is_complete && alone.has_lost);
         assert!(!alone.check(remembered), "it is known by then");
-        let member = |node| Member {
+        let member = |node| LayoutMember {
             node: NodeId(node),
             client: String::new(),
             bridge: String::new(),
@@ -245,32 +249,35 @@ mod tests {
 
     #[test]
     fn a_late_request_does_not_set_the_age_of_a_peer_back() {
-        let (mut mark, peer) = (StoreMark::default(), NodeId(2));
-        let (_, early) = grown(StoreMark::default(), 1, 5);
-        let (store, later) = grown(StoreMark::default(), 1, 9);
+        let (mut store_state, peer) = (StoreState::default(), NodeId(2));
+        let (_, early) = grown(StoreState::default(), 1, 5);
+        let (store, later) = grown(StoreState::default(), 1, 9);
         let (_, restarted) = grown(store, 2, 1);
-        assert!(mark.hear(peer, later) && !mark.hear(peer, early));
-        assert!(mark.hear(peer, restarted) && !mark.hear(peer, later));
-        assert_eq!(mark.of(peer), Some(restarted));
+        assert!(store_state.hear(peer, later) && !store_state.hear(peer, early));
+        assert!(store_state.hear(peer, restarted) && !store_state.hear(peer, later));
+        assert_eq!(store_state.of(peer), Some(restarted));
         let store = StoreId(2);
-        assert!(mark.hear(peer, StoreAge { store, ..early }), "a new disk");
+        assert!(
+            store_state.hear(peer, StoreAge { store, ..early }),
+            "a new disk"
+        );
     }
 
     #[test]
     fn a_handshake_that_is_meant_for_another_node_begins_no_rebuild() {
-        let (mut mark, age) = grown(StoreMark::default(), 1, 5);
+        let (mut store_state, age) = grown(StoreState::default(), 1, 5);
         let store = StoreId(2);
         let of_peer = StoreAge { store, ..age };
-        mark.hear(NodeId(2), of_peer);
-        assert!(!mark.check(of_peer) && mark.is_complete);
+        store_state.hear(NodeId(2), of_peer);
+        assert!(!store_state.check(of_peer) && store_state.is_complete);
     }
 
     #[test]
     fn a_mark_survives_storing() {
-        let (mut mark, age) = grown(StoreMark::default(), 1, 5);
-        assert!(mark.hear(NodeId(2), age));
-        assert!(!mark.hear(NodeId(2), age));
-        assert_eq!(mark.of(NodeId(2)), Some(age));
-        assert_eq!(StoreMark::parse(&mark.to_bytes()), Ok(mark));
+        let (mut store_state, age) = grown(StoreState::default(), 1, 5);
+        assert!(store_state.hear(NodeId(2), age));
+        assert!(!store_state.hear(NodeId(2), age));
+        assert_eq!(store_state.of(NodeId(2)), Some(age));
+        assert_eq!(StoreState::parse(&store_state.to_bytes()), Ok(store_state));
     }
 }

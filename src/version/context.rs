@@ -13,7 +13,7 @@ use bytes::Bytes;
 use siphasher::sip128::{Hasher128, SipHasher24};
 
 use super::fields::{DOT_LEN_MAX, FieldReader, FieldWriter};
-use super::{Ghosts, History, Stamp};
+use super::{DedupIds, History, Stamp};
 use crate::failpoints::{self, PlantedBug};
 use crate::key::BucketId;
 use crate::limits::{CONTEXT_LEN_MAX, CONTEXT_LEN_MIN};
@@ -37,7 +37,7 @@ pub struct Context {
     /// Ids that a write with this context adds to the ghosts, beside those of the versions it replaces:
     /// the ghosts that the client has seen, and the ids of retried writes among the dots. After a read of a
     /// buffered bucket or of too few owners, those of the other values, too.
-    pub ghosts: Ghosts,
+    pub dedup_ids: DedupIds,
 }
 
 /// The cluster's secret, which keys the signatures of contexts. `Debug` hides it.
@@ -77,7 +77,7 @@ impl Context {
         fields.tuple(FIELDS);
         fields.history(&self.history, |_| true);
         fields.number(self.stamp.0);
-        fields.bytes(&self.ghosts.to_bytes());
+        fields.bytes(&self.dedup_ids.to_bytes());
         let mut bytes = fields.into_vec();
         let seal = secret.seal(bucket, key, &bytes[BODY_AT..]);
         bytes[1..BODY_AT].copy_from_slice(&seal);
@@ -117,18 +117,18 @@ impl Context {
         fields.tuple(FIELDS)?;
         let history = fields.history()?;
         let stamp = Stamp(fields.number()?);
-        let ghosts = Ghosts::from_bytes(fields.bytes()?);
+        let dedup_ids = DedupIds::from_bytes(fields.bytes()?);
         fields.end()?;
-        Ok(ghosts.map(|ghosts| Self {
+        Ok(dedup_ids.map(|dedup_ids| Self {
             history,
             stamp,
-            ghosts,
+            dedup_ids,
         }))
     }
 
     /// The encoded length, or a little more.
     fn encoded_len_max(&self) -> usize {
-        BODY_AT + self.history.len() * DOT_LEN_MAX + REST_LEN + self.ghosts.encoded_len()
+        BODY_AT + self.history.len() * DOT_LEN_MAX + REST_LEN + self.dedup_ids.encoded_len()
     }
 
     /// Whether the context covers no dot.
@@ -156,7 +156,7 @@ mod tests {
             counter: 8,
         });
         context.stamp = Stamp(3);
-        context.ghosts.insert(RequestId::new(7 << 64));
+        context.dedup_ids.insert(RequestId::new(7 << 64));
         context
     }
 

@@ -17,7 +17,7 @@
 use bytes::Bytes;
 
 use super::fields::{DOT_LEN_MAX, FieldReader, FieldWriter};
-use super::{Digest, Extras, Ghosts, Record, RecordError, Stamp, Value, Version};
+use super::{DedupIds, Digest, Extras, Record, RecordError, Stamp, Value, Version};
 use crate::message::messagepack::Malformed;
 
 pub(super) const FORMAT: u8 = 1;
@@ -59,7 +59,7 @@ impl Record {
         fields.list(self.versions.len());
         let versions = self.versions.iter();
         versions.for_each(|version| version.write_fields(fields));
-        fields.bytes(&self.ghosts.to_bytes());
+        fields.bytes(&self.dedup_ids.to_bytes());
     }
 
     /// The length without attributes, or a little more.
@@ -67,7 +67,7 @@ impl Record {
         let aliases = self.versions.iter().map(|version| version.aliases.len());
         let dots = self.history.len() + aliases.sum::<usize>();
         let versions = self.versions.len() * VERSION_LEN_MAX + self.values_len();
-        BODY_AT + REST_LEN + dots * DOT_LEN_MAX + versions + self.ghosts.encoded_len()
+        BODY_AT + REST_LEN + dots * DOT_LEN_MAX + versions + self.dedup_ids.encoded_len()
     }
 
     /// Decodes a record; its values are slices of `bytes`.
@@ -92,8 +92,9 @@ impl Record {
             version.dots().for_each(|dot| record.history.insert(dot));
             record.versions.push(version);
         }
-        let ghosts = fields.bytes()?;
-        record.ghosts = Ghosts::from_bytes(ghosts).ok_or(Cause::Ghosts(ghosts.len()))?;
+        let dedup_ids = fields.bytes()?;
+        record.dedup_ids =
+            DedupIds::from_bytes(dedup_ids).ok_or(Cause::DedupIds(dedup_ids.len()))?;
         fields.end()?;
         record.versions.sort_unstable_by_key(|version| version.dot);
         record.versions.dedup_by_key(|version| version.dot);
@@ -203,7 +204,7 @@ impl Version {
 enum Cause {
     Malformed(Malformed),
     Tag(u64),
-    Ghosts(usize),
+    DedupIds(usize),
 }
 
 impl Cause {
@@ -214,7 +215,7 @@ impl Cause {
                 cause,
             },
             Self::Tag(tag) => RecordError::UnknownTag { tag },
-            Self::Ghosts(len) => RecordError::Ghosts { len },
+            Self::DedupIds(len) => RecordError::DedupIds { len },
         }
     }
 }

@@ -1,8 +1,7 @@
 //! Record updates: a client's write, and the merge of two stores' records.
 
+use super::{ConflictRule, Context, DedupIds, Dot, History, Record, RequestId, Version, planted};
 use crate::failpoints::{self, PlantedBug};
-
-use super::{ConflictRule, Context, Dot, Ghosts, History, Record, RequestId, Version, planted};
 
 /// Values and ghosts lost in an update of a record.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -10,7 +9,7 @@ pub struct Losses {
     /// Values that lost by last-writer-wins.
     pub values: usize,
     /// Ghosts dropped for newer ones.
-    pub ghosts: usize,
+    pub dedup_ids: usize,
 }
 
 impl Record {
@@ -32,18 +31,18 @@ impl Record {
             self.history.join(&context.history);
             return Losses::default();
         }
-        let handed_on = context.ghosts.without(own);
+        let drained_epoch = context.dedup_ids.without(own);
         let named = |version: &&Version| {
             let seen = version.dots().any(|dot| context.history.contains(dot));
-            seen || handed_on.contains(version.request)
+            seen || drained_epoch.contains(version.request)
         };
         let is_older = self.history.includes(&context.history);
-        self.ghosts.pin_all(&handed_on);
+        self.dedup_ids.pin_all(&drained_epoch);
         let mut replaced = Vec::new();
         for version in self.versions.iter().filter(named) {
             replaced.push(version.request);
             if version.repeated {
-                self.ghosts.pin(version.request, version.dot);
+                self.dedup_ids.pin(version.request, version.dot);
             }
         }
         self.versions
@@ -52,9 +51,12 @@ impl Record {
         // What is replaced now is the newest, although the context may name it among older ones.
         let earlier = replaced
             .iter()
-            .fold(handed_on, |ghosts, id| ghosts.without(*id));
-        let ghosts = self.join_ghosts(&earlier, is_older) + self.ghosts.extend(&replaced);
-        Losses { values: 0, ghosts }
+            .fold(drained_epoch, |dedup_ids, id| dedup_ids.without(*id));
+        let dedup_ids = self.join_dedup_ids(&earlier, is_older) + self.dedup_ids.extend(&replaced);
+        Losses {
+            values: 0,
+            dedup_ids,
+        }
     }
 
     /// Drops the versions that another replica lacks although it has processed them: they were replaced there.
@@ -110,11 +112,11 @@ impl Record {
         let losses = match rule {
             ConflictRule::Lww => Losses {
                 values: self.merge_last_writers(other),
-                ghosts: 0,
+                dedup_ids: 0,
             },
             ConflictRule::Siblings | ConflictRule::Refuse => Losses {
                 values: 0,
-                ghosts: self.merge_siblings(other),
+                dedup_ids: self.merge_siblings(other),
             },
         };
         self.history.join(&other.history);
@@ -126,30 +128,30 @@ impl Record {
     /// ghosts.
     fn merge_siblings(&mut self, other: &Self) -> usize {
         let replaced = self.replaced_between(other);
-        let known = self.ghosts.clone();
+        let known = self.dedup_ids.clone();
         let is_gone = |version: &Version| {
             let request = version.request;
-            let ghost = known.contains(request) || other.ghosts.contains(request);
-            ghost || replaced.contains(&request)
+            let dedup_id = known.contains(request) || other.dedup_ids.contains(request);
+            dedup_id || replaced.contains(&request)
         };
         let retried = self.versions.iter().chain(&other.versions);
         for version in retried.filter(|version| version.repeated && is_gone(version)) {
-            self.ghosts.pin(version.request, version.dot);
+            self.dedup_ids.pin(version.request, version.dot);
         }
         self.versions.retain(|version| !is_gone(version));
         let others = other.versions.iter().filter(|version| !is_gone(version));
         others.for_each(|version| self.join_version(version));
         let is_older = self.history.includes(&other.history);
-        self.join_ghosts(&other.ghosts, is_older) + self.ghosts.extend(&replaced)
+        self.join_dedup_ids(&other.dedup_ids, is_older) + self.dedup_ids.extend(&replaced)
     }
 
     /// Joins the ghosts of a record or a context. If that has seen no more than this record, its ghosts
     /// are older and must not displace newer ones.
-    fn join_ghosts(&mut self, others: &Ghosts, are_older: bool) -> usize {
+    fn join_dedup_ids(&mut self, others: &DedupIds, are_older: bool) -> usize {
         if are_older {
-            return self.ghosts.join_older(others);
+            return self.dedup_ids.join_older(others);
         }
-        self.ghosts.join(others)
+        self.dedup_ids.join(others)
     }
 
     /// Ids of writes that one record holds and the other has replaced.

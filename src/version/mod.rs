@@ -13,13 +13,13 @@
 //! version that one side has seen and no longer holds, since that was replaced.
 //!
 //! A retried write may have several dots: they are aliases of one version, and replacing one replaces
-//! all. [`Ghosts`] hold the ids of replaced writes, for attempts that arrive later.
+//! all. [`DedupIds`] hold the ids of replaced writes, for attempts that arrive later.
 
 mod context;
+mod dedup_ids;
 mod digest;
 mod encoding;
 mod fields;
-mod ghosts;
 mod history;
 mod last_writer;
 mod merge;
@@ -34,8 +34,8 @@ mod version_vector;
 
 pub use cartwheel_wire::version::*;
 pub use context::{Context, ContextSecret};
+pub use dedup_ids::{DedupIds, EndedWrites};
 pub use digest::Digest;
-pub use ghosts::{EndedWrites, Ghosts};
 pub use history::History;
 pub use merge::Losses;
 pub use record::{Extras, Record, Value, Version};

@@ -1,13 +1,13 @@
 //! Merges with a planted bug, kept out of the real merge.
 
-use super::{ConflictRule, Ghosts, Losses, Record, Stamp, Version};
+use super::{ConflictRule, DedupIds, Losses, Record, Stamp, Version};
 use crate::failpoints::{self, PlantedBug};
 
 /// Planted bugs that affect merges.
 const BUGS: [PlantedBug; 7] = [
     PlantedBug::DropASibling,
     PlantedBug::LastWriterWins,
-    PlantedBug::ForgetGhostsAtAMerge,
+    PlantedBug::ForgetDedupIdsAtAMerge,
     PlantedBug::DropAliasesAtAMerge,
     PlantedBug::StampAMerge,
     PlantedBug::KeepTheLosers,
@@ -50,7 +50,7 @@ impl Record {
         let losses = self.merge_record(&other, rule);
         match bug {
             PlantedBug::LastWriterWins if !last_writer => drop(self.keep_winner(&[])),
-            PlantedBug::ForgetGhostsAtAMerge => self.ghosts = Ghosts::default(),
+            PlantedBug::ForgetDedupIdsAtAMerge => self.dedup_ids = DedupIds::default(),
             PlantedBug::DropAliasesAtAMerge => {
                 let versions = self.versions.iter_mut();
                 versions.for_each(|version| version.aliases.clear());

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::{
-    Attributes, Context, Digest, Dot, EndedWrites, Ghosts, History, Origin, RequestId, Stamp,
+    Attributes, Context, DedupIds, Digest, Dot, EndedWrites, History, Origin, RequestId, Stamp,
 };
 use crate::failpoints::{self, PlantedBug};
-use crate::limits::GHOSTS_MAX;
+use crate::limits::DEDUP_IDS_MAX;
 
 /// The result of one write, with all its attempts.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -87,7 +87,7 @@ pub enum Value {
 pub struct Record {
     pub(super) history: History,
     pub(super) versions: Vec<Version>,
-    pub(super) ghosts: Ghosts,
+    pub(super) dedup_ids: DedupIds,
 }
 
 impl Record {
@@ -118,8 +118,8 @@ impl Record {
     }
 
     /// Ids of the last replaced writes.
-    pub fn ghosts(&self) -> &Ghosts {
-        &self.ghosts
+    pub fn dedup_ids(&self) -> &DedupIds {
+        &self.dedup_ids
     }
 
     /// The dots of the versions, aliases included.
@@ -144,7 +144,7 @@ impl Record {
         Context {
             history: self.history.clone(),
             stamp: Stamp(self.stamp().0 + u64::from(late)),
-            ghosts: self.ghosts_for(&self.versions),
+            dedup_ids: self.dedup_ids_for(&self.versions),
         }
     }
 
@@ -158,25 +158,25 @@ impl Record {
         let first_attempts = self.live().filter(|version| !version.repeated);
         // The ids of live retries stay; the oldest ghosts make room.
         let room =
-            GHOSTS_MAX.saturating_sub(self.live().filter(|version| version.repeated).count());
+            DEDUP_IDS_MAX.saturating_sub(self.live().filter(|version| version.repeated).count());
         for version in first_attempts.take(room) {
-            context.ghosts.insert(version.request);
+            context.dedup_ids.insert(version.request);
         }
         context
     }
 
     /// Ghosts for a context that covers these versions: those of the record, and the ids of retried
     /// writes, of which other attempts may exist.
-    pub fn ghosts_for<'version>(
+    pub fn dedup_ids_for<'version>(
         &self,
         named: impl IntoIterator<Item = &'version Version>,
-    ) -> Ghosts {
-        let mut ghosts = self.ghosts.clone();
+    ) -> DedupIds {
+        let mut dedup_ids = self.dedup_ids.clone();
         for version in named.into_iter().filter(|version| version.repeated) {
-            ghosts.insert(version.request);
-            ghosts.pin(version.request, version.dot);
+            dedup_ids.insert(version.request);
+            dedup_ids.pin(version.request, version.dot);
         }
-        ghosts
+        dedup_ids
     }
 
     /// The version that a request has written.
@@ -188,32 +188,32 @@ impl Record {
 
     /// Whether the record has no value, and only dots that are covered: it says nothing that its owner's clock
     /// does not.
-    pub fn is_settled(&self, covers: impl Fn(Dot) -> bool) -> bool {
+    pub fn is_purgeable(&self, covers: impl Fn(Dot) -> bool) -> bool {
         let by_time = failpoints::is_planted(PlantedBug::ForgetByTime);
         self.siblings() == 0 && (by_time || self.history.is_within(covers))
     }
 
     /// Whether the record has ghosts, and only dots that are covered.
-    pub fn has_settled_ghosts(&self, covers: impl Fn(Dot) -> bool) -> bool {
-        let keeps = failpoints::is_planted(PlantedBug::KeepTheGhosts);
-        !keeps && !self.ghosts.is_empty() && self.history.is_within(covers)
+    pub fn has_prunable_dedup_ids(&self, covers: impl Fn(Dot) -> bool) -> bool {
+        let keeps = failpoints::is_planted(PlantedBug::KeepTheDedupIds);
+        !keeps && !self.dedup_ids.is_empty() && self.history.is_within(covers)
     }
 
     /// All writes that the record names, if it has seen no dot but those whose attempts have ended.
     pub fn ended_writes(&self, has_ended: impl Fn(Dot) -> bool) -> Option<EndedWrites> {
         let live = self.versions.iter().map(|version| version.request);
         let have_ended = !self.history.is_empty() && self.history.is_within(has_ended);
-        have_ended.then(|| EndedWrites::new(&self.ghosts, live))
+        have_ended.then(|| EndedWrites::new(&self.dedup_ids, live))
     }
 
     /// Removes the ghosts whose writes have ended.
-    pub fn remove_ghosts(&mut self, ended: &EndedWrites) {
-        self.ghosts.remove(ended);
+    pub fn remove_dedup_ids(&mut self, ended: &EndedWrites) {
+        self.dedup_ids.remove(ended);
     }
 
     /// Lets later writes evict the ghosts of retried writes whose attempts have ended.
-    pub fn unpin_ghosts(&mut self, has_ended: impl Fn(Dot) -> bool) {
-        self.ghosts.unpin(has_ended);
+    pub fn unpin_dedup_ids(&mut self, has_ended: impl Fn(Dot) -> bool) {
+        self.dedup_ids.unpin(has_ended);
     }
 
     /// The counters of origins without a version.
@@ -226,19 +226,19 @@ impl Record {
     }
 
     /// Removes such counters of origins without a version. Returns whether there were any.
-    pub fn settle(&mut self, is_settled: impl Fn(Dot) -> bool) -> bool {
+    pub fn settle(&mut self, is_purgeable: impl Fn(Dot) -> bool) -> bool {
         let before = self.history.len();
         let replaced = self.replaced();
-        let settled = replaced.filter(|&(origin, counter)| is_settled(Dot { origin, counter }));
+        let settled = replaced.filter(|&(origin, counter)| is_purgeable(Dot { origin, counter }));
         let settled: BTreeMap<_, _> = settled.collect();
         self.history.forget(&settled);
         self.history.len() < before
     }
 
     /// The record without its ghosts: replicas agree on this part once they have exchanged everything.
-    pub fn without_ghosts(&self) -> Self {
+    pub fn without_dedup_ids(&self) -> Self {
         Self {
-            ghosts: Ghosts::default(),
+            dedup_ids: DedupIds::default(),
             ..self.clone()
         }
     }

@@ -1,8 +1,7 @@
 //! Errors of encoded records.
 
-use crate::limits::GHOSTS_MAX;
-
 use super::encoding::{BODY_AT, FORMAT};
+use crate::limits::DEDUP_IDS_MAX;
 
 /// Invalid encoded record. It is neither served nor sent to other nodes.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -35,9 +34,9 @@ pub enum RecordError {
     },
     /// The ghosts are not a list of short ids.
     #[error(
-        "invalid ghosts: {len} bytes, expected 8 for each of at most {GHOSTS_MAX}, and 24 for each retried one"
+        "invalid ghosts: {len} bytes, expected 8 for each of at most {DEDUP_IDS_MAX}, and 24 for each retried one"
     )]
-    Ghosts {
+    DedupIds {
         /// Their length in bytes.
         len: usize,
     },

@@ -1,12 +1,12 @@
 //! The ghosts of writes that were retried: later writes don't evict them (REPLICATION.md, section 3, "Retries").
 
 use super::{Dot, Origin};
-use crate::limits::RETRIED_GHOSTS_MAX;
+use crate::limits::RETRIED_DEDUP_IDS_MAX;
 
 /// The encoded length of an entry: id, origin and counter.
 const ENTRY_LEN: usize = 24;
 
-/// Short request ids, each with the dot of one attempt; at most [`RETRIED_GHOSTS_MAX`].
+/// Short request ids, each with the dot of one attempt; at most [`RETRIED_DEDUP_IDS_MAX`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Retried(Vec<(u64, Dot)>);
 
@@ -21,7 +21,7 @@ impl Retried {
 
     /// At the limit the oldest stay: retries cluster at the start of a partition, and their attempts return at its end.
     pub(super) fn insert(&mut self, id: u64, dot: Dot) {
-        if self.0.len() < RETRIED_GHOSTS_MAX && self.ids().all(|own| own != id) {
+        if self.0.len() < RETRIED_DEDUP_IDS_MAX && self.ids().all(|own| own != id) {
             self.0.push((id, dot));
         }
     }
@@ -49,7 +49,8 @@ impl Retried {
     /// `None` unless the bytes are one or more whole entries within the limit.
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
         let entries = bytes.len() / ENTRY_LEN;
-        if !bytes.len().is_multiple_of(ENTRY_LEN) || !(1..=RETRIED_GHOSTS_MAX).contains(&entries) {
+        if !bytes.len().is_multiple_of(ENTRY_LEN) || !(1..=RETRIED_DEDUP_IDS_MAX).contains(&entries)
+        {
             return None;
         }
         let entries = bytes.as_chunks::<8>().0.as_chunks::<3>().0.iter();

@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::encoding::{BODY_AT, RECORD_FIELDS, TAG_LIVE, VERSION_FIELDS};
 use super::fields::FieldReader;
-use super::{Dot, Ghosts, Losses, Origin, Record, RequestId, planted};
+use super::{DedupIds, Dot, Losses, Origin, Record, RequestId, planted};
 use crate::limits::COUNTERS_KEPT_MAX;
 
 impl Record {
@@ -30,7 +30,7 @@ impl Record {
     /// Whether a checked record has one value, few counters and no ghost, as most have: nothing of it can go.
     pub(crate) fn is_plain(record: &Bytes) -> bool {
         Outline::of(record).is_some_and(|outline| {
-            outline.covered.left as usize <= COUNTERS_KEPT_MAX && outline.ghosts.is_empty()
+            outline.covered.left as usize <= COUNTERS_KEPT_MAX && outline.dedup_ids.is_empty()
         })
     }
 }
@@ -41,7 +41,7 @@ struct Outline<'record> {
     dot: Dot,
     request: RequestId,
     repeated: bool,
-    ghosts: Ghosts,
+    dedup_ids: DedupIds,
 }
 
 /// The counters of a record, in the order of their origins.
@@ -69,14 +69,14 @@ impl<'record> Outline<'record> {
         let _value = fields.bytes().ok()?;
         let aliases = fields.list().ok()?;
         let repeated = fields.flag().ok()?;
-        let ghosts = Ghosts::from_bytes(fields.bytes().ok()?)?;
+        let dedup_ids = DedupIds::from_bytes(fields.bytes().ok()?)?;
         fields.end().ok()?;
         let outline = Self {
             covered,
             dot,
             request,
             repeated,
-            ghosts,
+            dedup_ids,
         };
         let is_simple = is_live && (singles, versions, aliases) == (0, 1, 0);
         (is_simple && outline.covers(dot)).then_some(outline)
@@ -92,14 +92,17 @@ impl<'record> Outline<'record> {
             // A merge pins its id.
             return None;
         }
-        let (mut merged, mut ghosts) = (older.ghosts.clone(), 0);
-        match self.ghosts.is_empty() && older.covered.clone().all(has_ended) {
-            true => merged = Ghosts::default(),
-            false => ghosts = merged.insert(older.request),
+        let (mut merged, mut dedup_ids) = (older.dedup_ids.clone(), 0);
+        match self.dedup_ids.is_empty() && older.covered.clone().all(has_ended) {
+            true => merged = DedupIds::default(),
+            false => dedup_ids = merged.insert(older.request),
         }
         // Also true of a retry of the older write, which is no successor.
-        let is_ghost = older.ghosts.contains(self.request) || self.request == older.request;
-        (is_newer && !is_ghost && merged == self.ghosts).then_some(Losses { values: 0, ghosts })
+        let is_dedup_id = older.dedup_ids.contains(self.request) || self.request == older.request;
+        (is_newer && !is_dedup_id && merged == self.dedup_ids).then_some(Losses {
+            values: 0,
+            dedup_ids,
+        })
     }
 }
 
@@ -130,7 +133,7 @@ impl Covered<'_> {
 mod tests {
     use super::super::{ConflictRule, Stamp, Value, Version};
     use super::*;
-    use crate::limits::GHOSTS_MAX;
+    use crate::limits::DEDUP_IDS_MAX;
     use crate::version::Extras;
 
     /// The record after a write that replaces everything.
@@ -164,8 +167,11 @@ mod tests {
         let mut record = after(&Record::new(), 1, 1);
         for counter in 2..20 {
             let next = after(&record, counter % 3, counter);
-            let ghosts = usize::from(record.ghosts().len() == GHOSTS_MAX);
-            let losses = Losses { values: 0, ghosts };
+            let dedup_ids = usize::from(record.dedup_ids().len() == DEDUP_IDS_MAX);
+            let losses = Losses {
+                values: 0,
+                dedup_ids,
+            };
             assert_eq!(succeeds(&next, &record), Some(losses), "write {counter}");
             assert_eq!(succeeds(&record, &next), None, "write {counter}");
             assert_eq!(succeeds(&next, &next), None, "write {counter}");

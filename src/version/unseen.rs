@@ -7,7 +7,7 @@ impl Record {
     /// cluster forgets what was replaced long ago, so such values count as unseen.
     pub fn unseen(&self, read: &Context) -> impl Iterator<Item = &Version> {
         self.live().filter(|version| {
-            !read.ghosts.contains(version.request)
+            !read.dedup_ids.contains(version.request)
                 && !version.dots().any(|dot| read.history.contains(dot))
         })
     }

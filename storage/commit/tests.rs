@@ -4,13 +4,12 @@ use std::sync::Mutex;
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::thread;
 
+use Durability::{Buffered, SyncLater, Synced};
 use bytes::Bytes;
 use cartwheel::node::ShardId;
 use cartwheel::store::{Completion, Family, StoreOperation, Ticket};
 
 use super::*;
-
-use Durability::{Buffered, Marked, Synced};
 
 /// The events in order: `write 1 2`, `sync`, `shard 0: 1 2`, `shard 0: failed 3`.
 #[derive(Clone, Default)]
@@ -159,7 +158,7 @@ fn all_queued_batches_share_one_write_and_one_sync() {
 #[test]
 fn a_batch_without_sync_completes_before_the_sync() {
     let bench = Bench::new(0);
-    bench.queue(&[(0, Buffered), (0, Synced), (0, Buffered), (1, Marked)]);
+    bench.queue(&[(0, Buffered), (0, Synced), (0, Buffered), (1, SyncLater)]);
     let expected = [
         "write 1 2 3 4",
         "shard 0: 1",
@@ -232,7 +231,7 @@ fn a_failed_write_fails_its_round_and_all_later_ones() {
 #[test]
 fn a_failed_sync_is_never_retried() {
     let bench = Bench::new(2);
-    bench.queue(&[(0, Buffered), (0, Synced), (1, Marked)]);
+    bench.queue(&[(0, Buffered), (0, Synced), (1, SyncLater)]);
     let expected = [
         "write 1 2 3",
         "shard 0: 1",
@@ -279,10 +278,10 @@ fn a_round_is_bounded_in_bytes() {
 #[test]
 fn a_marked_batch_is_synced_soon_without_a_waiting_batch() {
     let bench = Bench::new(0);
-    bench.queue(&[(0, Marked)]);
+    bench.queue(&[(0, SyncLater)]);
     let (events, commands) = (bench.journal.events.clone(), bench.commands);
     let thread = thread::spawn(|| bench.committing.run());
-    let deadline = Instant::now() + 200 * MARKED_SYNC_WITHIN;
+    let deadline = Instant::now() + 200 * SYNC_LATER_WITHIN;
     while events.all().len() < 3 && Instant::now() < deadline {
         thread::yield_now();
     }
@@ -295,7 +294,7 @@ fn a_marked_batch_is_synced_soon_without_a_waiting_batch() {
 #[test]
 fn a_marked_batch_is_synced_with_the_next_synced_batch() {
     let bench = Bench::new(0);
-    bench.queue(&[(0, Marked), (1, Synced)]);
+    bench.queue(&[(0, SyncLater), (1, Synced)]);
     let expected = ["write 1 2", "shard 0: 1", "sync", "shard 1: 2"];
     assert_eq!(bench.closed(), expected);
 }

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use cartwheel::store::{Durability, Family, ReplicaStore};
-use cartwheel::transfer::StoreMark;
+use cartwheel::transfer::StoreState;
 use cartwheel_storage::{OpenError, RocksStore};
 use tempfile::TempDir;
 
@@ -37,9 +37,11 @@ fn a_log_that_is_damaged_before_synced_writes_is_refused_until_the_loss_is_accep
     drop(RocksStore::open(accepting).unwrap());
     let store = RocksStore::open(options(directory.path())).unwrap();
     assert!((1..WRITES).contains(&left(&store)));
-    let until = [StoreMark::KEY, b"\xff"].concat();
-    let mark = store.scan(Family::Meta, StoreMark::KEY, &until, 1).unwrap();
-    let mark = StoreMark::parse(&mark[0].1).unwrap();
+    let until = [StoreState::KEY, b"\xff"].concat();
+    let mark = store
+        .scan(Family::Meta, StoreState::KEY, &until, 1)
+        .unwrap();
+    let mark = StoreState::parse(&mark[0].1).unwrap();
     assert!(mark.has_lost && !mark.is_complete, "it is rebuilt");
 }
 

@@ -113,7 +113,7 @@ fn submission(number: u64) -> Submission {
     }
     let durability = match number % 3 {
         0 => Durability::Buffered,
-        1 => Durability::Marked,
+        1 => Durability::SyncLater,
         _ => Durability::Synced,
     };
     Submission {

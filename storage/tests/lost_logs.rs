@@ -8,7 +8,7 @@ use cartwheel::gc::ClockKey;
 use cartwheel::key::{BucketId, KeyHash};
 use cartwheel::merkle::{Forest, Replaced};
 use cartwheel::store::{Batch, Durability, Family, ReplicaStore, SliceId, StoredKey};
-use cartwheel::transfer::StoreMark;
+use cartwheel::transfer::StoreState;
 use cartwheel::version::Record;
 use cartwheel_storage::{OpenError, RocksStore};
 use tempfile::TempDir;
@@ -81,9 +81,9 @@ fn neither_leaves_nor_clocks_speak_of_records_that_were_lost_with_the_logs() {
     let (from, until) = ClockKey::RANGE;
     assert_eq!(store.scan(Family::Meta, from, until, 1).unwrap(), []);
     let mark = store
-        .scan(Family::Meta, StoreMark::KEY, b"\xff", 1)
+        .scan(Family::Meta, StoreState::KEY, b"\xff", 1)
         .unwrap();
-    assert!(StoreMark::parse(&mark[0].1).unwrap().has_lost);
+    assert!(StoreState::parse(&mark[0].1).unwrap().has_lost);
 }
 
 /// Tables have the leaves and clocks of two records, and one of the records.

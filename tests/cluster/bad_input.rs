@@ -5,7 +5,7 @@ use cartwheel::fixed_settings::SettingConflict;
 use cartwheel::limits::{BACKGROUND_CREDITS, CLIENT_FRAME_LEN_MAX, HELLO_FRAME_LEN_MAX};
 use cartwheel::message::client::{Get, Put, QuorumOptions, RequestError};
 use cartwheel::message::frame::Flags;
-use cartwheel::message::hello::{Hello, PROTOCOL_VERSIONS, Speaker, StoreState};
+use cartwheel::message::hello::{Hello, PROTOCOL_VERSIONS, PeerKind, RebuildState};
 use cartwheel::message::layout::LayoutPull;
 use cartwheel::message::{Kind, Message, decode, encode};
 use cartwheel::node::{IncarnationId, NodeId, StoreId};
@@ -248,14 +248,14 @@ fn a_node_with_another_number_of_partitions_is_cut_off_at_the_bridge() {
         let mut raw = Raw::connect(&cluster.nodes[0].bridge_address).await;
         let node = Hello {
             versions: PROTOCOL_VERSIONS,
-            speaker: Speaker::Node {
+            peer_kind: PeerKind::Node {
                 node: NodeId(2),
                 store: StoreId(1),
                 incarnation: IncarnationId(1),
                 address: String::new(),
                 lane: 0,
                 settings,
-                state: StoreState::Complete,
+                state: RebuildState::Complete,
                 remembered: None,
             },
             ..hello(Some(7))
@@ -276,14 +276,14 @@ fn a_node_of_another_cluster_s_settings_is_cut_off() {
         settings.partitions *= 2;
         let stranger = Hello {
             versions: PROTOCOL_VERSIONS,
-            speaker: Speaker::Node {
+            peer_kind: PeerKind::Node {
                 node: NodeId(77),
                 store: StoreId(1),
                 incarnation: IncarnationId(1),
                 address: String::new(),
                 lane: 0,
                 settings,
-                state: StoreState::Complete,
+                state: RebuildState::Complete,
                 remembered: None,
             },
             ..hello(Some(7))

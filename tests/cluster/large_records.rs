@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
-use cartwheel::layout::{Layout, Member};
+use cartwheel::layout::{Layout, LayoutMember};
 use cartwheel::limits::ANSWER_VALUES_LEN_MAX;
 use cartwheel::message::client::{Get, Got, RequestError};
 use cartwheel::message::frame::Flags;
@@ -49,7 +49,7 @@ fn merged(siblings: u64) -> Record {
 }
 
 fn stored_key() -> StoredKey {
-    let member = |node| Member {
+    let member = |node| LayoutMember {
         node: NodeId(node),
         client: String::new(),
         bridge: String::new(),

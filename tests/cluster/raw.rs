@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use cartwheel::message::client::{Get, Got, QuorumOptions, RequestError};
 use cartwheel::message::frame::{Flags, Frame, Parsed};
-use cartwheel::message::hello::{Hello, PROTOCOL_VERSIONS, Speaker, StoreState, Welcome};
+use cartwheel::message::hello::{Hello, PROTOCOL_VERSIONS, PeerKind, RebuildState, Welcome};
 use cartwheel::message::{Kind, Message, decode, encode};
 use cartwheel::node::{NodeId, StoreId};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -52,18 +52,18 @@ impl Raw {
     pub async fn of_member(cluster: &Cluster, at: usize, member: u64) -> Self {
         let (_, Welcome { incarnation, .. }) = Self::welcomed(cluster, member as usize - 1).await;
         let mut raw = Self::connect(&cluster.nodes[at].bridge_address).await;
-        let speaker = Speaker::Node {
+        let peer_kind = PeerKind::Node {
             node: NodeId(member),
             store: StoreId(1),
             incarnation,
             address: String::new(),
             lane: 0,
             settings: cluster.settings(),
-            state: StoreState::Complete,
+            state: RebuildState::Complete,
             remembered: None,
         };
         let hello = Hello {
-            speaker,
+            peer_kind,
             ..hello(Some(7))
         };
         raw.ask(Hello::KIND, 1, encode(&hello)).await;
@@ -130,7 +130,7 @@ pub fn hello(cluster: Option<u128>) -> Hello {
     Hello {
         versions: PROTOCOL_VERSIONS,
         cluster: cluster.map(|id| id.to_be_bytes().to_vec()),
-        speaker: Speaker::Client("raw".to_owned()),
+        peer_kind: PeerKind::Client("raw".to_owned()),
         credentials: Vec::new(),
     }
 }

@@ -1,6 +1,6 @@
 //! Every message of the table, and every error, one file a kind.
 
-use cartwheel::coordination::Demand;
+use cartwheel::coordination::KeyRequest;
 use cartwheel::message::{Access, Kind, Path, Sender, TABLE, TableEntry};
 
 use crate::examples::{self, Example, Part};
@@ -82,7 +82,7 @@ fn file_name(entry: &TableEntry) -> String {
     format!("message_{:03}_{}", entry.kind.0, entry.name)
 }
 
-/// A request of the hot path without an arm in `Demand::decode` would be refused as unknown.
+/// A request of the hot path without an arm in `KeyRequest::decode` would be refused as unknown.
 #[test]
 fn every_request_of_the_hot_path_is_decoded() {
     let hot = TABLE.iter();
@@ -92,8 +92,9 @@ fn every_request_of_the_hot_path_is_decoded() {
         let request = requests
             .find(|example| example.kind == entry.kind && example.part == Part::Request)
             .expect("an example of each request");
-        let demand = Demand::decode(entry.kind, &request.bytes).expect("a request that is decoded");
-        assert_eq!(demand.encoded().kind, entry.kind);
-        assert_eq!(demand.is_write(), entry.access == Access::Write);
+        let key_request =
+            KeyRequest::decode(entry.kind, &request.bytes).expect("a request that is decoded");
+        assert_eq!(key_request.encoded().kind, entry.kind);
+        assert_eq!(key_request.is_write(), entry.access == Access::Write);
     }
 }

@@ -6,8 +6,8 @@ use cartwheel::message::Kind;
 use cartwheel::message::frame::{Flags, Frame, Parsed};
 use cartwheel::store::{SliceId, StoredKey};
 use cartwheel::version::{
-    Attributes, ConflictRule, Context, ContextSecret, Dot, Extras, Ghosts, History, Origin, Record,
-    RequestId, Stamp, Value, Version,
+    Attributes, ConflictRule, Context, ContextSecret, DedupIds, Dot, Extras, History, Origin,
+    Record, RequestId, Stamp, Value, Version,
 };
 
 use crate::hex_file::HexFile;
@@ -78,7 +78,7 @@ fn sealed_contexts_keep_their_form() {
             Context {
                 history: history(),
                 stamp: Stamp(1 << 40),
-                ghosts: ghosts(),
+                dedup_ids: dedup_ids(),
             },
         ),
     ];
@@ -205,16 +205,16 @@ fn deleted() -> Record {
     record
 }
 
-fn ghosts() -> Ghosts {
-    let mut ghosts = Ghosts::default();
-    ghosts.insert(RequestId::new(9));
-    ghosts
+fn dedup_ids() -> DedupIds {
+    let mut dedup_ids = DedupIds::default();
+    dedup_ids.insert(RequestId::new(9));
+    dedup_ids
 }
 
 /// Two coordinators have taken attempts of one write that has replaced another.
 fn retried() -> Record {
     let context = Context {
-        ghosts: ghosts(),
+        dedup_ids: dedup_ids(),
         ..Context::default()
     };
     let first = version(7, milk(None));

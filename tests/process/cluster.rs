@@ -41,7 +41,7 @@ impl Cluster {
         let began = Instant::now();
         for node in 1..=NODES {
             let client = self.client_of(node).await;
-            while client.repair().await.unwrap().is_new {
+            while client.repair().await.unwrap().is_rebuilding {
                 assert!(began.elapsed() < START_WAIT, "node {node} stays new");
                 sleep(Duration::from_millis(50)).await;
             }

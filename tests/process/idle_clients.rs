@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use cartwheel::message::frame::{Flags, Frame};
-use cartwheel::message::hello::{Hello, PROTOCOL_VERSIONS, Speaker};
+use cartwheel::message::hello::{Hello, PROTOCOL_VERSIONS, PeerKind};
 use cartwheel::message::{Message, encode};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -75,7 +75,7 @@ async fn greeted(endpoint: &str) -> TcpStream {
     let hello = Hello {
         versions: PROTOCOL_VERSIONS,
         cluster: None,
-        speaker: Speaker::Client("idle".to_owned()),
+        peer_kind: PeerKind::Client("idle".to_owned()),
         credentials: Vec::new(),
     };
     let mut bytes = BytesMut::new();

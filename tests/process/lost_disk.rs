@@ -110,5 +110,5 @@ pub async fn marked(cluster: &Cluster) {
 
 fn is_complete(repair: &RepairDescription) -> bool {
     let mut peers = repair.peers.iter();
-    !repair.is_new && peers.all(|peer| peer.complete_ms.is_some())
+    !repair.is_rebuilding && peers.all(|peer| peer.complete_ms.is_some())
 }

@@ -9,9 +9,9 @@ const PATIENCE: Duration = Duration::from_secs(120);
 
 const FORGETFUL: [&str; 4] = [
     "--set",
-    "repair.compare_round_ms=200",
+    "repair.interval_ms=200",
     "--set",
-    "repair.write_life_ms=6000",
+    "repair.max_write_age_ms=6000",
 ];
 
 /// Waits until `explain` says so of the deleted key.

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use cartwheel::layout::claim::{Candidate, Demand, claim};
+use cartwheel::layout::claim::{Candidate, KeyRequest, claim};
 use cartwheel::node::NodeId;
 use proptest::prelude::*;
 use proptest::sample::Index;
@@ -72,7 +72,7 @@ impl Cluster {
     }
 
     fn claim(&self) -> Lists {
-        claim(&Demand {
+        claim(&KeyRequest {
             partitions: self.partitions,
             depth: self.depth,
             candidates: &self.candidates,
@@ -270,8 +270,8 @@ proptest! {
         is_first in any::<bool>(),
     ) {
         let current = if is_first { &[] } else { &current[..partitions] };
-        let demand = Demand { partitions, depth, candidates: &candidates, current };
-        if let Ok(current) = claim(&demand) {
+        let key_request = KeyRequest { partitions, depth, candidates: &candidates, current };
+        if let Ok(current) = claim(&key_request) {
             let candidates = candidates.into_iter().filter(|one| one.capacity > 0).collect();
             let cluster = Cluster { partitions, depth, candidates, current };
             cluster.check_owners(&cluster.current);

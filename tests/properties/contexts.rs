@@ -3,7 +3,7 @@
 use cartwheel::key::BucketId;
 use cartwheel::limits::CONTEXT_LEN_MAX;
 use cartwheel::version::{
-    Context, ContextError, ContextSecret, Dot, Ghosts, Origin, RequestId, Stamp,
+    Context, ContextError, ContextSecret, DedupIds, Dot, Origin, RequestId, Stamp,
 };
 use proptest::prelude::*;
 use proptest::sample::Index;
@@ -15,16 +15,16 @@ const BODY_AT: usize = 17;
 
 /// A context of any shape.
 pub fn context() -> impl Strategy<Value = Context> {
-    let ghosts = prop::collection::vec(any::<u128>(), 0..10);
-    (dots::history(), any::<u64>(), ghosts).prop_map(|(history, stamp, lost)| {
-        let mut ghosts = Ghosts::default();
+    let dedup_ids = prop::collection::vec(any::<u128>(), 0..10);
+    (dots::history(), any::<u64>(), dedup_ids).prop_map(|(history, stamp, lost)| {
+        let mut dedup_ids = DedupIds::default();
         lost.into_iter().for_each(|id| {
-            ghosts.insert(RequestId::new(id));
+            dedup_ids.insert(RequestId::new(id));
         });
         Context {
             history,
             stamp: Stamp(stamp),
-            ghosts,
+            dedup_ids,
         }
     })
 }

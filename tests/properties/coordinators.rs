@@ -6,8 +6,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
 use cartwheel::config::ReadFanout;
-use cartwheel::coordination::{ClientRequest, Coordinator, CoordinatorOptions, Demand};
-use cartwheel::layout::{Layout, Member};
+use cartwheel::coordination::{ClientRequest, Coordinator, CoordinatorOptions, KeyRequest};
+use cartwheel::layout::{Layout, LayoutMember};
 use cartwheel::message::client::{Get, Put, QuorumOptions};
 use cartwheel::node::{NodeId, ShardId};
 use cartwheel::ring::Ring;
@@ -20,7 +20,7 @@ pub const KEY: Bytes = Bytes::from_static(b"cart:1001");
 
 /// So many nodes, and a bucket that three of them keep.
 pub fn ring(nodes: u64, rule: ConflictRule) -> Arc<Ring> {
-    let member = |node| Member {
+    let member = |node| LayoutMember {
         node: NodeId(node),
         client: String::new(),
         bridge: String::new(),
@@ -72,18 +72,18 @@ pub fn coordinator_with(
 }
 
 /// A client's request, with a minute left.
-pub fn request(demand: Demand) -> ClientRequest<()> {
+pub fn request(key_request: KeyRequest) -> ClientRequest<()> {
     ClientRequest {
         client: (),
-        demand,
+        key_request,
         deadline: Moment::from_micros(60_000_000),
         repeated: false,
         forwarded_by: None,
     }
 }
 
-pub fn put() -> Demand {
-    Demand::Put(Put {
+pub fn put() -> KeyRequest {
+    KeyRequest::Put(Put {
         issued: None,
         bucket: "default".to_owned(),
         key: KEY,
@@ -95,8 +95,8 @@ pub fn put() -> Demand {
     })
 }
 
-pub fn get() -> Demand {
-    Demand::Get(Get {
+pub fn get() -> KeyRequest {
+    KeyRequest::Get(Get {
         bucket: "default".to_owned(),
         key: KEY,
         context: Bytes::new(),

@@ -1,6 +1,6 @@
 //! What a coordinator counts.
 
-use cartwheel::coordination::{Coordinator, Demand, Effect};
+use cartwheel::coordination::{Coordinator, Effect, KeyRequest};
 use cartwheel::counters::{OutcomeCounters, OverloadCounters};
 use cartwheel::limits::{FORWARD_CREDITS, OPERATIONS_MAX};
 use cartwheel::message::client::{Delete, QuorumOptions};
@@ -14,14 +14,14 @@ use crate::coordinators::{KEY, coordinator, get, owners, put, record, request, r
 const NOW: Moment = Moment::from_micros(0);
 
 /// Starts a request, and returns what it causes.
-fn start(coordinator: &mut Coordinator<()>, demand: Demand) -> Vec<Effect<()>> {
+fn start(coordinator: &mut Coordinator<()>, key_request: KeyRequest) -> Vec<Effect<()>> {
     let mut effects = Vec::new();
-    coordinator.start(request(demand), NOW, WallTime(1), &mut effects);
+    coordinator.start(request(key_request), NOW, WallTime(1), &mut effects);
     effects
 }
 
-fn delete_without_context() -> Demand {
-    Demand::Delete(Delete {
+fn delete_without_context() -> KeyRequest {
+    KeyRequest::Delete(Delete {
         issued: None,
         bucket: "default".to_owned(),
         key: KEY,

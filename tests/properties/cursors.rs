@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
 use cartwheel::key::BucketId;
-use cartwheel::layout::{Layout, Member};
+use cartwheel::layout::{Layout, LayoutMember};
 use cartwheel::listing::{Listing, ListingStep};
 use cartwheel::message::client::{List, RequestError};
 use cartwheel::message::replica::ReplicaListed;
@@ -19,7 +19,7 @@ const CARTS: &str = "carts";
 
 /// A cluster of one node with the buckets `default` and `carts`.
 fn ring() -> Arc<Ring> {
-    let member = Member {
+    let member = LayoutMember {
         node: NodeId(1),
         client: String::new(),
         bridge: String::new(),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel::coordination::{ClientRequest, Coordinator, Demand, Effect, Known, Missed};
+use cartwheel::coordination::{ClientRequest, Coordinator, Effect, KeyRequest, Known, Missed};
 use cartwheel::gc::SliceClock;
 use cartwheel::layout::View;
 use cartwheel::limits::REPLICA_CREDITS;
@@ -47,8 +47,8 @@ fn busy_owners_have_no_fallbacks() {
     let ring = ring(5, ConflictRule::Siblings);
     let mut machine = coordinator(owners(&ring)[0], &ring);
     read_until_credits_are_spent(&mut machine);
-    for demand in [get(), put()] {
-        let effects = start(&mut machine, request(demand), START);
+    for key_request in [get(), put()] {
+        let effects = start(&mut machine, request(key_request), START);
         let refused = [Effect::Reply((), Err(RequestError::overloaded()))];
         assert_eq!(format!("{effects:?}"), format!("{refused:?}"));
     }
@@ -74,14 +74,14 @@ fn with_silent_owners(silent: &[usize]) -> (Coordinator<()>, Vec<NodeId>, Moment
 /// Starts a request, which the local replica answers at once. Returns what follows.
 fn begin(
     machine: &mut Coordinator<()>,
-    demand: Demand,
+    key_request: KeyRequest,
     now: Moment,
 ) -> (OperationId, Vec<Effect<()>>) {
-    let reply = match &demand {
-        Demand::Get(_) => ReplicaReply::Got(RecordReply::Absent),
+    let reply = match &key_request {
+        KeyRequest::Get(_) => ReplicaReply::Got(RecordReply::Absent),
         _ => ReplicaReply::Prepared(Box::new(prepared())),
     };
-    let effects = start(machine, request(demand), now);
+    let effects = start(machine, request(key_request), now);
     let [Effect::Execute(command)] = &effects[..] else {
         panic!("{effects:?}")
     };
@@ -102,18 +102,18 @@ fn asked(effects: &[Effect<()>]) -> Vec<NodeId> {
 /// A disk that stalls looks the same, and a refusal helps nobody.
 #[test]
 fn silent_owners_get_requests_that_no_others_can_answer() {
-    for demand in [get(), put()] {
+    for key_request in [get(), put()] {
         let (mut machine, owners, now) = with_silent_owners(&[1, 2]);
-        let (_, effects) = begin(&mut machine, demand, now);
+        let (_, effects) = begin(&mut machine, key_request, now);
         assert_eq!(asked(&effects), owners[1..]);
     }
 }
 
 #[test]
 fn a_silent_owner_gets_a_request_once_the_others_have_failed() {
-    for demand in [get(), put()] {
+    for key_request in [get(), put()] {
         let (mut machine, owners, now) = with_silent_owners(&[1]);
-        let (_, mut effects) = begin(&mut machine, demand, now);
+        let (_, mut effects) = begin(&mut machine, key_request, now);
         assert_eq!(asked(&effects), [owners[2]]);
         effects.clear();
         machine.on_peer_down(owners[2], now, &mut effects);
@@ -143,10 +143,10 @@ fn outsider(ring: &Ring) -> NodeId {
     others.next().expect("five nodes and three owners")
 }
 
-fn forwarded(demand: Demand) -> ClientRequest<()> {
+fn forwarded(key_request: KeyRequest) -> ClientRequest<()> {
     ClientRequest {
         forwarded_by: Some(NodeId(9)),
-        ..request(demand)
+        ..request(key_request)
     }
 }
 
@@ -188,7 +188,7 @@ fn missed(owner: NodeId, target: Target) -> Missed {
 
 /// The owners that a former owner sends the record of a key, if the current ones have processed so many writes of
 /// its origin.
-fn handed_on(counter: u64, epoch: u64) -> usize {
+fn drained_epoch(counter: u64, epoch: u64) -> usize {
     let (ring, own) = (ring(5, ConflictRule::Siblings), record(1));
     let (former, mut effects) = (outsider(&ring), Vec::new());
     let mut machine = coordinator(former, &ring);
@@ -234,9 +234,9 @@ fn handed_on(counter: u64, epoch: u64) -> usize {
 #[test]
 fn a_former_owner_sends_only_what_a_current_one_may_lack() {
     let epoch = ring(5, ConflictRule::Siblings).layout().view().epoch;
-    assert_eq!(handed_on(1, epoch), 0, "all have processed the write");
-    assert_eq!(handed_on(0, epoch), 3, "one has not");
-    assert_eq!(handed_on(1, epoch + 1), 3, "others may be owners");
+    assert_eq!(drained_epoch(1, epoch), 0, "all have processed the write");
+    assert_eq!(drained_epoch(0, epoch), 3, "one has not");
+    assert_eq!(drained_epoch(1, epoch + 1), 3, "others may be owners");
 }
 
 /// The record went when every owner had it, and the hint came later.

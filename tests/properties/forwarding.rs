@@ -2,7 +2,7 @@
 //! them, not of the last alone.
 
 use bytes::Bytes;
-use cartwheel::coordination::{Coordinator, Demand, Effect};
+use cartwheel::coordination::{Coordinator, Effect, KeyRequest};
 use cartwheel::limits::FORWARD_CREDITS;
 use cartwheel::message::client::{ClientReply, RequestError};
 use cartwheel::node::NodeId;
@@ -60,12 +60,12 @@ fn owners_down(up: u8) -> RequestError {
 }
 
 /// A put that no fallback may coordinate.
-fn strict_put() -> Demand {
-    let Demand::Put(mut put) = put() else {
+fn strict_put() -> KeyRequest {
+    let KeyRequest::Put(mut put) = put() else {
         unreachable!("it is a put")
     };
     put.options.strict = true;
-    Demand::Put(put)
+    KeyRequest::Put(put)
 }
 
 fn clock_off() -> RequestError {
@@ -110,8 +110,12 @@ impl Outsider {
     }
 
     /// Takes a request, and lets each owner that it is sent to have the next of these fates.
-    fn run(mut self, demand: Demand, fates: &[Fate]) -> Option<Result<ClientReply, RequestError>> {
-        let request = request(demand);
+    fn run(
+        mut self,
+        key_request: KeyRequest,
+        fates: &[Fate],
+    ) -> Option<Result<ClientReply, RequestError>> {
+        let request = request(key_request);
         let now = Moment::from_micros(1);
         let effects = &mut self.effects;
         self.coordinator.start(request, now, WallTime(1), effects);

@@ -12,7 +12,7 @@ use cartwheel::merkle::TreeNode;
 use cartwheel::repair::{
     Contents, ContentsRead, Detail, Doubtful, PullRounds, Pulling, RecordsReply,
 };
-use cartwheel::replica::{Action, ClientWrite, Exchanged, RecordReply, ReplicaReply};
+use cartwheel::replica::{Action, ClientWrite, PulledRecord, RecordReply, ReplicaReply};
 use cartwheel::store::{SliceId, StoredKey};
 use cartwheel::time::WallTime;
 use cartwheel::version::{Context, Record, RequestId, Value};
@@ -219,14 +219,14 @@ impl Owners {
 
     fn merge(&mut self, to: usize, key: &StoredKey, record: Bytes, theirs: &Arc<SliceClock>) {
         let clock = Arc::clone(theirs);
-        let exchanged = Action::Exchange(Box::new(Exchanged { record, clock }));
+        let exchanged = Action::Exchange(Box::new(PulledRecord { record, clock }));
         self.owners[to].execute(key, exchanged);
     }
 
     /// Whether both owners have the same records.
     fn agree(&mut self) -> bool {
         (0..KEYS).all(|key| {
-            let [one, other] = [0, 1].map(|at| self.record(at, key).without_ghosts());
+            let [one, other] = [0, 1].map(|at| self.record(at, key).without_dedup_ids());
             one == other
         })
     }

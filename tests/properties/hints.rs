@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cartwheel::coordination::{Coordinator, Effect, Missed};
-use cartwheel::hints::{HintBounds, HintCounts, HintRoom};
+use cartwheel::hints::{HintBounds, HintCounts, HintQuota};
 use cartwheel::layout::View;
 use cartwheel::node::{NodeId, OperationId};
 use cartwheel::replica::{
@@ -60,7 +60,7 @@ fn over_the_bound_an_owner_marks_slices_and_a_fallback_stands_in_for_nobody() {
         of_owner: 0,
         in_all: 0,
     };
-    let none = HintRoom::new(bounds, &HintCounts::default(), 1);
+    let none = HintQuota::new(bounds, &HintCounts::default(), 1);
     world.replica.update_hints(WallTime(1), &Arc::new(none));
     world.execute(&milk, Action::Merge(record(1).encode()));
     let missed = || Action::RecordHints(vec![owner]);

@@ -61,8 +61,8 @@ proptest! {
         let winner = world.all_facts().winner();
         world.exchange();
         for replica in &world.replicas {
-            let first = world.replicas[0].record.without_ghosts();
-            prop_assert_eq!(replica.record.without_ghosts(), first);
+            let first = world.replicas[0].record.without_dedup_ids();
+            prop_assert_eq!(replica.record.without_dedup_ids(), first);
             prop_assert_eq!(replica.record.dots().next(), winner);
             prop_assert_eq!(replica.record.encode(), world.replicas[0].record.encode());
         }

@@ -9,7 +9,7 @@ use crate::world::{World, steps, steps_with_retries};
 fn merged(left: &Record, right: &Record, rule: ConflictRule) -> Record {
     let mut merged = left.clone();
     merged.merge(right, rule);
-    merged.without_ghosts()
+    merged.without_dedup_ids()
 }
 
 fn rule() -> impl Strategy<Value = ConflictRule> {
@@ -27,7 +27,7 @@ proptest! {
         let m = |left: &Record, right: &Record| merged(left, right, rule);
         prop_assert_eq!(m(a, b), m(b, a));
         prop_assert_eq!(m(&m(a, b), c), m(a, &m(b, c)));
-        prop_assert_eq!(m(a, a), a.without_ghosts());
+        prop_assert_eq!(m(a, a), a.without_dedup_ids());
     }
 
     /// There a twin is a loser like any other.
@@ -50,7 +50,7 @@ proptest! {
         let records = World::after(rule, &steps).records();
         let [a, b] = picks.map(|pick| pick.get(&records));
         prop_assert_eq!(merged(a, b, rule), merged(b, a, rule));
-        prop_assert_eq!(merged(a, a, rule), a.without_ghosts());
+        prop_assert_eq!(merged(a, a, rule), a.without_dedup_ids());
         let both = merged(a, b, rule);
         prop_assert_eq!(&merged(&both, a, rule), &both);
         prop_assert_eq!(&merged(&both, b, rule), &both);
@@ -87,7 +87,7 @@ proptest! {
         steps in steps_with_retries(), rule in rule(), picks: [Index; 2],
     ) {
         let records = World::after(rule, &steps).records();
-        let [a, b] = picks.map(|pick| pick.get(&records).without_ghosts());
+        let [a, b] = picks.map(|pick| pick.get(&records).without_dedup_ids());
         prop_assert_eq!(a.digest() == b.digest(), a == b);
         let unchanged = merged(&a, &b, rule) == a && merged(&b, &a, rule) == b;
         prop_assert_eq!(a.digest() == b.digest(), unchanged);

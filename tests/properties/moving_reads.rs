@@ -7,8 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
 use cartwheel::config::ReadFanout;
-use cartwheel::coordination::{ClientRequest, Coordinator, CoordinatorOptions, Demand, Effect};
-use cartwheel::layout::{Epoch, Layout, Member, Phase, View};
+use cartwheel::coordination::{ClientRequest, Coordinator, CoordinatorOptions, Effect, KeyRequest};
+use cartwheel::layout::{Epoch, Layout, LayoutMember, Phase, View};
 use cartwheel::message::client::{Get, QuorumOptions};
 use cartwheel::node::{NodeId, OperationId, ShardId};
 use cartwheel::replica::{RecordReply, ReplicaReply};
@@ -23,7 +23,7 @@ const COPYING: View = View {
 };
 
 fn ring(phase: Phase, strict: bool) -> Arc<Ring> {
-    let member = |node| Member {
+    let member = |node| LayoutMember {
         node: NodeId(node),
         client: String::new(),
         bridge: String::new(),
@@ -77,7 +77,7 @@ fn start(coordinator: &mut Coordinator<()>) -> OperationId {
     };
     let request = ClientRequest {
         client: (),
-        demand: Demand::Get(get),
+        key_request: KeyRequest::Get(get),
         deadline: NOW.after(Duration::from_secs(5)),
         repeated: false,
         forwarded_by: None,

@@ -1,7 +1,7 @@
 //! Reads whose owners have not seen all that the client's context covers.
 
 use cartwheel::config::ReadFanout;
-use cartwheel::coordination::{Coordinator, Demand, Effect};
+use cartwheel::coordination::{Coordinator, Effect, KeyRequest};
 use cartwheel::key::BucketId;
 use cartwheel::message::client::{Get, QuorumOptions, RequestError};
 use cartwheel::node::OperationId;
@@ -16,8 +16,8 @@ use crate::coordinators::{
 const NOW: Moment = Moment::from_micros(1);
 
 /// A read by a client that has seen a value.
-fn get_of_the_seen(r: u8) -> Demand {
-    Demand::Get(Get {
+fn get_of_the_seen(r: u8) -> KeyRequest {
+    KeyRequest::Get(Get {
         bucket: "default".to_owned(),
         key: KEY,
         context: record(1).context().seal(&secret(), BucketId(0), &KEY),

@@ -1,6 +1,6 @@
 //! Quorum options: a request uses the numbers of its own kind and ignores the others.
 
-use cartwheel::coordination::{Demand, Effect};
+use cartwheel::coordination::{Effect, KeyRequest};
 use cartwheel::message::client::{Get, Put, QuorumOptions, RequestError};
 use cartwheel::replica::{RecordReply, ReplicaReply};
 use cartwheel::time::{Moment, WallTime};
@@ -13,20 +13,20 @@ const NOW: Moment = Moment::from_micros(1);
 /// More than the three owners there are.
 const TOO_MANY: u8 = 4;
 
-fn with_options(demand: Demand, options: QuorumOptions) -> Demand {
-    match demand {
-        Demand::Get(get) => Demand::Get(Get { options, ..get }),
-        Demand::Put(put) => Demand::Put(Put { options, ..put }),
-        Demand::Delete(_) => unreachable!("no test deletes"),
+fn with_options(key_request: KeyRequest, options: QuorumOptions) -> KeyRequest {
+    match key_request {
+        KeyRequest::Get(get) => KeyRequest::Get(Get { options, ..get }),
+        KeyRequest::Put(put) => KeyRequest::Put(Put { options, ..put }),
+        KeyRequest::Delete(_) => unreachable!("no test deletes"),
     }
 }
 
 /// The name of the number for which an owner refuses a request.
-fn refused_for(demand: Demand, options: QuorumOptions) -> Option<String> {
+fn refused_for(key_request: KeyRequest, options: QuorumOptions) -> Option<String> {
     let ring = ring(3, ConflictRule::Siblings);
     let mut coordinator = coordinator(owners(&ring)[0], &ring);
     let mut effects = Vec::new();
-    let request = request(with_options(demand, options));
+    let request = request(with_options(key_request, options));
     coordinator.start(request, NOW, WallTime(1), &mut effects);
     match effects.remove(0) {
         Effect::Reply((), Err(RequestError::BadQuorum { name, .. })) => Some(name),

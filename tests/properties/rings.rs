@@ -6,22 +6,22 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
 use cartwheel::key::{BucketId, KeyHash, PartitionId};
-use cartwheel::layout::{Layout, Member};
+use cartwheel::layout::{Layout, LayoutMember};
 use cartwheel::message::client::RequestError;
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
 use cartwheel::store::StoredKey;
 use proptest::prelude::*;
 
-fn members() -> impl Strategy<Value = Vec<Member>> {
+fn members() -> impl Strategy<Value = Vec<LayoutMember>> {
     let ids = prop::collection::btree_set(any::<u64>(), 1..10);
     let ids = ids.prop_map(|ids| ids.into_iter().collect::<Vec<_>>());
     ids.prop_shuffle()
         .prop_map(|ids| ids.into_iter().map(member).collect())
 }
 
-fn member(id: u64) -> Member {
-    Member {
+fn member(id: u64) -> LayoutMember {
+    LayoutMember {
         node: NodeId(id),
         client: format!("client of {id}"),
         bridge: format!("bridge of {id}"),

@@ -63,12 +63,12 @@ fn raise_floor(world: &mut World) -> Arc<SliceClock> {
 fn only_writes_above_the_floor_leave_ghosts() {
     let mut world = World::new();
     put(&mut world, 1);
-    assert_eq!(put(&mut world, 2).ghosts.len(), 1);
+    assert_eq!(put(&mut world, 2).dedup_ids.len(), 1);
     raise_floor(&mut world);
-    assert!(put(&mut world, 3).ghosts.is_empty());
-    assert!(record(&mut world).ghosts().is_empty());
+    assert!(put(&mut world, 3).dedup_ids.is_empty());
+    assert!(record(&mut world).dedup_ids().is_empty());
     put(&mut world, 4);
-    assert!(record(&mut world).ghosts().contains(RequestId::new(3)));
+    assert!(record(&mut world).dedup_ids().contains(RequestId::new(3)));
 }
 
 #[test]
@@ -80,9 +80,9 @@ fn each_owner_judges_by_its_own_floor() {
     raise_floor(&mut coordinator);
     raise_floor(&mut ahead);
     put(&mut coordinator, 2);
-    for (mut owner, ghosts) in [(ahead, 0), (behind, 1)] {
+    for (mut owner, dedup_ids) in [(ahead, 0), (behind, 1)] {
         merge(&mut owner, &record(&mut coordinator));
-        assert_eq!(record(&mut owner).ghosts().len(), ghosts);
+        assert_eq!(record(&mut owner).dedup_ids().len(), dedup_ids);
     }
 }
 
@@ -93,14 +93,18 @@ fn the_scrub_removes_ghosts_unless_the_record_has_changed() {
     let old = raise_floor(&mut world);
     put(&mut world, 2);
     put(&mut world, 3);
-    world.execute(&key(b"cart"), Action::Forget(old));
+    world.execute(&key(b"cart"), Action::Purge(old));
     let before = record(&mut world);
-    assert_eq!(before.ghosts().len(), 1);
+    assert_eq!(before.dedup_ids().len(), 1);
     let floor = raise_floor(&mut world);
-    world.execute(&key(b"cart"), Action::Forget(floor));
-    assert_eq!(record(&mut world), before.without_ghosts());
-    assert!(put_with(&mut world, 4, before.context()).ghosts.is_empty());
-    assert!(record(&mut world).ghosts().is_empty());
+    world.execute(&key(b"cart"), Action::Purge(floor));
+    assert_eq!(record(&mut world), before.without_dedup_ids());
+    assert!(
+        put_with(&mut world, 4, before.context())
+            .dedup_ids
+            .is_empty()
+    );
+    assert!(record(&mut world).dedup_ids().is_empty());
 }
 
 #[test]

@@ -43,8 +43,8 @@ proptest! {
         let expected = world.all_facts().live();
         world.exchange();
         for replica in &world.replicas {
-            let first = &world.replicas[0].record.without_ghosts();
-            prop_assert_eq!(&replica.record.without_ghosts(), first);
+            let first = &world.replicas[0].record.without_dedup_ids();
+            prop_assert_eq!(&replica.record.without_dedup_ids(), first);
             prop_assert_eq!(replica.record.digest(), first.digest());
             prop_assert_eq!(replica.record.dots().collect::<BTreeSet<_>>(), expected.clone());
         }

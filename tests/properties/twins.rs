@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use cartwheel::limits::GHOSTS_MAX;
+use cartwheel::limits::DEDUP_IDS_MAX;
 use cartwheel::version::{ConflictRule, Dot, Record, RequestId, Version};
 use proptest::prelude::*;
 use proptest::sample::Index;
@@ -38,8 +38,8 @@ proptest! {
         let mut world = World::after(RULE, &steps);
         world.exchange();
         for replica in &world.replicas {
-            let first = world.replicas[0].record.without_ghosts();
-            prop_assert_eq!(replica.record.without_ghosts(), first);
+            let first = world.replicas[0].record.without_dedup_ids();
+            prop_assert_eq!(replica.record.without_dedup_ids(), first);
         }
     }
 
@@ -80,7 +80,7 @@ proptest! {
         let mut world = World::after(RULE, &steps);
         world.exchange();
         let replaced = replaced(&world);
-        prop_assume!(replaced.len() <= GHOSTS_MAX);
+        prop_assume!(replaced.len() <= DEDUP_IDS_MAX);
         for request in requests(&world.replicas[0].record) {
             prop_assert!(!replaced.contains(&request), "{:?} was covered", request);
         }

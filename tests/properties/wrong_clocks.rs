@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cartwheel::bucket::Bucket;
 use cartwheel::clock_offset::{ClockExchange, ClockOffsets};
-use cartwheel::coordination::{Coordinator, Demand, Effect};
+use cartwheel::coordination::{Coordinator, Effect, KeyRequest};
 use cartwheel::message::client::{Delete, QuorumOptions, RequestError};
 use cartwheel::node::NodeId;
 use cartwheel::time::{Moment, WallTime};
@@ -71,23 +71,23 @@ proptest! {
 }
 
 /// What becomes of a request at an owner, on a node whose clock is ten seconds ahead.
-fn answers(rule: ConflictRule, demand: Demand) -> Vec<Effect<()>> {
+fn answers(rule: ConflictRule, key_request: KeyRequest) -> Vec<Effect<()>> {
     let mut coordinator = coordinator(NodeId(1), &ring(3, rule));
     let clocks = asked(&[(0, 5, 5), (0, 5, 5)]);
     *coordinator.clocks_mut() = Arc::new(Some(clocks));
     let (wall, mut effects) = (WallTime(NOON_MS + 1_000 + 10_000), Vec::new());
-    coordinator.start(request(demand), at_ms(1_000), wall, &mut effects);
+    coordinator.start(request(key_request), at_ms(1_000), wall, &mut effects);
     effects
 }
 
-fn delete() -> Demand {
+fn delete() -> KeyRequest {
     let mut seen = Context {
         stamp: Stamp(1),
         ..Context::default()
     };
     seen.history.cover(Origin(1), 1);
     let bucket = Bucket::default_bucket(3).id;
-    Demand::Delete(Delete {
+    KeyRequest::Delete(Delete {
         issued: None,
         bucket: "default".to_owned(),
         key: KEY,
@@ -99,8 +99,8 @@ fn delete() -> Demand {
 
 #[test]
 fn last_writer_wins_writes_are_refused_with_the_numbers() {
-    for demand in [put(), delete()] {
-        let effects = answers(ConflictRule::Lww, demand);
+    for key_request in [put(), delete()] {
+        let effects = answers(ConflictRule::Lww, key_request);
         let off = RequestError::ClockOff {
             offset_ms: 10_000 - 5,
             limit_ms: LIMIT_MS,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use cartwheel::bucket::Bucket;
 use cartwheel::config::ReadFanout;
-use cartwheel::coordination::{ClientRequest, Coordinator, Demand, Effect};
+use cartwheel::coordination::{ClientRequest, Coordinator, Effect, KeyRequest};
 use cartwheel::layout::claim::Candidate;
 use cartwheel::layout::{Epoch, Layout, LayoutState, Phase};
 use cartwheel::message::client::{Get, Put, QuorumOptions, RequestError};
@@ -43,7 +43,7 @@ fn zoned() -> Zoned {
     };
     let layout = Layout::new(LayoutState {
         epoch,
-        phase: Phase::Settled,
+        phase: Phase::Stable,
         former: None,
     });
     Zoned {
@@ -53,16 +53,16 @@ fn zoned() -> Zoned {
     }
 }
 
-fn with(demand: Demand, kind: QuorumKind) -> ClientRequest<()> {
+fn with(key_request: KeyRequest, kind: QuorumKind) -> ClientRequest<()> {
     let options = QuorumOptions {
         r: kind,
         w: kind,
         ..QuorumOptions::default()
     };
-    request(match demand {
-        Demand::Get(get) => Demand::Get(Get { options, ..get }),
-        Demand::Put(put) => Demand::Put(Put { options, ..put }),
-        Demand::Delete(_) => unreachable!("no test deletes"),
+    request(match key_request {
+        KeyRequest::Get(get) => KeyRequest::Get(Get { options, ..get }),
+        KeyRequest::Put(put) => KeyRequest::Put(Put { options, ..put }),
+        KeyRequest::Delete(_) => unreachable!("no test deletes"),
     })
 }
 

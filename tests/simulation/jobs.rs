@@ -73,7 +73,7 @@ async fn operate(cluster: Cluster) -> ClientResult {
     );
     assert!((FILES / 4..FILES * 3 / 4).contains(&copy.done), "{copy:?}");
     cluster.until(secs(55)).await;
-    assert_eq!(old.cluster().await?.view.phase, Phase::Settled);
+    assert_eq!(old.cluster().await?.view.phase, Phase::Stable);
     assert_eq!(job(new, JobKind::Rebalance).await?.state, JobState::Idle);
     Ok(())
 }
@@ -87,7 +87,7 @@ fn a_pause_survives_restarts_and_holds_for_a_joiner_and_a_limit_slows_the_rebala
         .configure(|config| {
             config.ring.partitions = 8;
             config.gossip.round_ms = 200;
-            config.repair.compare_round_ms = 1000;
+            config.repair.interval_ms = 1000;
         })
         .client("operator", operate)
         .at(secs(6), Fault::Crash(vec![1]))

@@ -13,8 +13,8 @@ fn forgetful(seed: u64) -> Simulation {
     Simulation::from_seed(seed)
         .nodes(NODES)
         .configure(|config| {
-            config.repair.compare_round_ms = 300;
-            config.repair.write_life_ms = 3_000;
+            config.repair.interval_ms = 300;
+            config.repair.max_write_age_ms = 3_000;
         })
         .at_most(secs(200))
 }

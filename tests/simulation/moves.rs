@@ -52,7 +52,7 @@ async fn join_beside_reads(cluster: &Cluster) -> Result<Duration, Box<dyn std::e
     Ok(*copying.last().ok_or("nothing was copied")? - copying[0])
 }
 
-fn time_of_copies(move_rest_factor: u32) -> Duration {
+fn time_of_copies(rebalance_delay_factor: u32) -> Duration {
     let time = Rc::new(Cell::default());
     let measured = Rc::clone(&time);
     Simulation::from_seed(1)
@@ -62,7 +62,7 @@ fn time_of_copies(move_rest_factor: u32) -> Duration {
         .configure(move |config| {
             config.ring.partitions = 1;
             config.gossip.round_ms = 200;
-            config.repair.move_rest_factor = move_rest_factor;
+            config.repair.rebalance_delay_factor = rebalance_delay_factor;
         })
         .client("operator", |cluster| async move {
             cluster.until(secs(3)).await;

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use Shown::{By, In};
 use cartwheel::failpoints::{PlantedBug, plant};
 use cartwheel_simulation::campaign::{
     ANTI_ENTROPY_ALONE, BAD_DISKS, CHANGING_LAYOUTS, Kind, THREE_NODES,
@@ -20,8 +21,6 @@ enum Shown {
     By(Kind),
     In(fn(u64) -> Simulation),
 }
-
-use Shown::{By, In};
 
 /// Each bug, and what shows it soonest.
 const BUGS: [(PlantedBug, Shown); 101] = [
@@ -50,7 +49,7 @@ const BUGS: [(PlantedBug, Shown); 101] = [
         In(cases::retries::of_a_value_that_a_minority_has_shown),
     ),
     (
-        PlantedBug::EvictRetriedGhosts,
+        PlantedBug::EvictRetriedDedupIds,
         In(cases::retries::of_a_value_on_a_busy_key),
     ),
     (
@@ -102,7 +101,7 @@ const BUGS: [(PlantedBug, Shown); 101] = [
         PlantedBug::PullOverlappingNodes,
         In(cases::full_trees::simulation),
     ),
-    (PlantedBug::KeepTheGhosts, By(THREE_NODES)),
+    (PlantedBug::KeepTheDedupIds, By(THREE_NODES)),
     (
         PlantedBug::KeepTheCovered,
         In(cases::clocks::of_a_backup_from_before_a_forgotten_delete),
@@ -113,7 +112,7 @@ const BUGS: [(PlantedBug, Shown); 101] = [
         In(cases::clocks::of_an_origin_with_a_write_in_flight),
     ),
     (
-        PlantedBug::DropGhostsAtOnce,
+        PlantedBug::DropDedupIdsAtOnce,
         In(cases::retries::of_a_replaced_value),
     ),
     (
@@ -279,7 +278,7 @@ const BUGS: [(PlantedBug, Shown); 101] = [
     (PlantedBug::SyncNoCopy, In(cases::power_cuts::of_unsynced)),
     (
         PlantedBug::ClaimForgottenDots,
-        In(cases::forgotten::simulation),
+        In(cases::purged::simulation),
     ),
     (
         PlantedBug::DropTheLateRepair,
@@ -322,7 +321,7 @@ const BUGS: [(PlantedBug, Shown); 101] = [
         In(cases::deletes::of_what_one_owner_missed),
     ),
     (
-        PlantedBug::ForgetGhostsAtAMerge,
+        PlantedBug::ForgetDedupIdsAtAMerge,
         In(cases::retries::of_a_replaced_value),
     ),
     (

@@ -11,7 +11,7 @@ use crate::operator::prove_equal;
 use crate::outcome::{Outcome, ensure, until};
 
 /// No hint is recorded, and nodes compare only when they are told to.
-const SETTINGS: [&str; 2] = ["repair.hint_bytes_max=0", "repair.compare_round_ms=3600000"];
+const SETTINGS: [&str; 2] = ["repair.hint_bytes_max=0", "repair.interval_ms=3600000"];
 
 /// One of three owners is away while keys change, without hints; then all compare their data
 #[derive(Args)]

@@ -79,7 +79,7 @@ async fn watch(cluster: &Cluster, deleted: Data) -> Outcome {
 async fn emptied(cluster: &Cluster, empty: u64) -> Outcome {
     let began = Instant::now();
     let counts = counted(cluster, |sum| {
-        sum.records <= 3 * load::KEYS && sum.tombstones + sum.ghosts == 0
+        sum.records <= 3 * load::KEYS && sum.tombstones + sum.dedup_ids == 0
     })
     .await?;
     until(async || {

@@ -1,6 +1,6 @@
 //! Drills: clusters of real processes on one Linux machine, each node in a network namespace.
 //!
-//! They take minutes, so they run by hand: `make drill DRILL=--help`. A drill prints its figures, and fails if
+//! They take minutes, so they run by hand: `make test DRILL=--help`. A drill prints its figures, and fails if
 //! a value is lost, comes back, or has too few copies.
 
 mod catch_up;
@@ -33,11 +33,11 @@ struct Arguments {
     #[command(flatten)]
     place: Place,
     #[command(subcommand)]
-    drill: Drill,
+    test: SystemTest,
 }
 
 #[derive(Subcommand)]
-enum Drill {
+enum SystemTest {
     CatchUp(catch_up::CatchUp),
     Deletes(deletes::Deletes),
     Rebuild(rebuild::Rebuild),
@@ -50,8 +50,8 @@ enum Drill {
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
-    let Arguments { place, drill } = Arguments::parse();
-    let Err(error) = run_until_signal(&place, drill).await else {
+    let Arguments { place, test } = Arguments::parse();
+    let Err(error) = run_until_signal(&place, test).await else {
         return ExitCode::SUCCESS;
     };
     eprintln!(
@@ -62,28 +62,28 @@ async fn main() -> ExitCode {
 }
 
 /// The first process of a namespace gets only the signals that it handles: Ctrl-C would end the nodes, and not the drill.
-async fn run_until_signal(place: &Place, drill: Drill) -> Outcome {
+async fn run_until_signal(place: &Place, test: SystemTest) -> Outcome {
     network::create()?;
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
     tokio::select! {
         biased;
-        outcome = run(place, drill) => outcome,
+        outcome = run(place, test) => outcome,
         _ = interrupt.recv() => Err("stopped by SIGINT".into()),
         _ = terminate.recv() => Err("stopped by SIGTERM".into()),
     }
 }
 
-async fn run(place: &Place, drill: Drill) -> Outcome {
+async fn run(place: &Place, test: SystemTest) -> Outcome {
     place.create()?;
-    match drill {
-        Drill::CatchUp(drill) => drill.run(place).await,
-        Drill::Deletes(drill) => drill.run(place).await,
-        Drill::Rebuild(drill) => drill.run(place).await,
-        Drill::Matrix(drill) => drill.run(place).await,
-        Drill::Growth(drill) => drill.run(place).await,
-        Drill::Scale(drill) => drill.run(place).await,
-        Drill::Shares => shares::run(place).await,
+    match test {
+        SystemTest::CatchUp(test) => test.run(place).await,
+        SystemTest::Deletes(test) => test.run(place).await,
+        SystemTest::Rebuild(test) => test.run(place).await,
+        SystemTest::Matrix(test) => test.run(place).await,
+        SystemTest::Growth(test) => test.run(place).await,
+        SystemTest::Scale(test) => test.run(place).await,
+        SystemTest::Shares => shares::run(place).await,
     }?;
     Ok(std::fs::remove_dir_all(&place.data)?)
 }

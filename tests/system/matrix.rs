@@ -21,7 +21,7 @@ const CHANGES: [Change; 4] = [
 ];
 
 /// Short rounds, so that a run takes less than a minute.
-const SETTINGS: [&str; 2] = ["gossip.round_ms=200", "repair.compare_round_ms=1000"];
+const SETTINGS: [&str; 2] = ["gossip.round_ms=200", "repair.interval_ms=1000"];
 
 /// Nodes join, change their capacity, are replaced and leave, under load and faults
 #[derive(Args)]

@@ -55,7 +55,7 @@ impl Change {
 
 /// Commits changes as this epoch, and waits until a node has settled it.
 pub async fn commit(cluster: &Cluster, epoch: u64, changes: &[Change]) -> Outcome {
-    let phase = Phase::Settled;
+    let phase = Phase::Stable;
     commit_until(cluster, View { epoch, phase }, changes).await
 }
 
@@ -85,7 +85,7 @@ pub async fn settle(cluster: &Cluster, epoch: u64) -> Outcome {
     until(async || {
         for node in cluster.nodes() {
             let known = client_of(node).await?.cluster().await?;
-            let is_settled = (known.view.epoch, known.view.phase) == (epoch, Phase::Settled);
+            let is_settled = (known.view.epoch, known.view.phase) == (epoch, Phase::Stable);
             let drains = known
                 .members
                 .iter()

@@ -11,9 +11,9 @@ pub struct ReplicaCounters {
     /// Values that lost by last-writer-wins.
     pub lost: u64,
     /// Ghosts that were dropped for newer ones: for each, a replaced value may come back.
-    pub ghosts_dropped: u64,
+    pub dedup_ids_dropped: u64,
     /// Records of deleted keys that were removed: every owner had processed the delete.
-    pub forgotten: u64,
+    pub purged: u64,
     /// Records with values that have lost counters of old origins.
     pub settled: u64,
     /// Origins drawn since the start.

@@ -13,7 +13,7 @@ pub struct ScrubCounters {
     /// Records of deleted keys.
     pub tombstones: u64,
     /// Ids of replaced writes.
-    pub ghosts: u64,
+    pub dedup_ids: u64,
     /// Bytes of these ids.
-    pub ghost_bytes: u64,
+    pub dedup_id_bytes: u64,
 }

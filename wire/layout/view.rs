@@ -35,7 +35,7 @@ pub enum Phase {
     Closing,
     /// Nobody needs the old owners.
     #[default]
-    Settled,
+    Stable,
 }
 
 impl Phase {
@@ -45,7 +45,7 @@ impl Phase {
         Self::Copying,
         Self::ReadingNew,
         Self::Closing,
-        Self::Settled,
+        Self::Stable,
     ];
 
     /// The next phase; nothing behind the last one.
@@ -62,7 +62,7 @@ impl fmt::Display for Phase {
             Self::Copying => "copying",
             Self::ReadingNew => "reading new",
             Self::Closing => "closing",
-            Self::Settled => "settled",
+            Self::Stable => "stable",
         })
     }
 }
@@ -137,30 +137,27 @@ mod tests {
             assert_eq!(Phase::try_from(number), Ok(phase));
             phase = phase.next().unwrap();
         }
-        assert_eq!(phase, Phase::Settled);
+        assert_eq!(phase, Phase::Stable);
         assert_eq!(phase.next(), None);
         assert_eq!(Phase::try_from(6), Err(UnknownPhase(6)));
     }
 
     #[test]
     fn a_write_to_the_old_owners_alone_counts_until_the_new_ones_copy() {
-        for old in [view(1, Phase::Settled), view(2, Phase::Announced)] {
+        for old in [view(1, Phase::Stable), view(2, Phase::Announced)] {
             assert!(old.counts_for_writes(view(2, Phase::WritingBoth)));
             assert!(!old.counts_for_writes(view(2, Phase::Copying)));
-            assert!(!old.counts_for_writes(view(2, Phase::Settled)));
+            assert!(!old.counts_for_writes(view(2, Phase::Stable)));
         }
         let both = view(2, Phase::WritingBoth);
         assert!(both.counts_for_writes(view(3, Phase::WritingBoth)));
         assert!(!both.counts_for_writes(view(3, Phase::Copying)));
-        assert!(
-            both.counts_for_writes(view(1, Phase::Settled)),
-            "it is late"
-        );
+        assert!(both.counts_for_writes(view(1, Phase::Stable)), "it is late");
     }
 
     #[test]
     fn a_read_of_the_old_owners_counts_until_writes_may_pass_them_by() {
-        for old in [view(1, Phase::Settled), view(2, Phase::Copying)] {
+        for old in [view(1, Phase::Stable), view(2, Phase::Copying)] {
             assert!(old.counts_for_reads(view(2, Phase::ReadingNew)));
             assert!(!old.counts_for_reads(view(2, Phase::Closing)));
         }

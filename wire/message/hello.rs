@@ -39,7 +39,7 @@ pub struct Hello {
     #[serde(with = "serde_bytes")]
     pub cluster: Option<Vec<u8>>,
     /// The sender.
-    pub speaker: Speaker,
+    pub peer_kind: PeerKind,
     /// Reserved for authentication; empty today.
     #[serde(with = "serde_bytes")]
     pub credentials: Vec<u8>,
@@ -47,7 +47,7 @@ pub struct Hello {
 
 /// Sender of a handshake.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Speaker {
+pub enum PeerKind {
     /// A client, with a name of its choice for logs, at most 255 bytes.
     Client(String),
     /// A node of the cluster.
@@ -65,7 +65,7 @@ pub enum Speaker {
         /// Settings that have to be the same on every node.
         settings: FixedSettings,
         /// Whether its store may lack writes.
-        state: StoreState,
+        state: RebuildState,
         /// The last age of the receiver's store that it has heard of.
         remembered: Option<StoreAge>,
     },
@@ -90,7 +90,7 @@ pub struct Welcome {
     /// The longest frame that the node accepts.
     pub frame_limit: u32,
     /// Whether its store may lack writes.
-    pub state: StoreState,
+    pub state: RebuildState,
     /// The last age of the receiver's store that it has heard of; nothing for a client.
     pub remembered: Option<StoreAge>,
     /// The time of the cluster in milliseconds since 1970, from which clients stamp their writes.
@@ -99,7 +99,7 @@ pub struct Welcome {
 
 /// Whether a store may lack writes that an earlier store of its node had.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum StoreState {
+pub enum RebuildState {
     /// It has been rebuilt, or never had to be.
     #[default]
     Complete,
@@ -109,7 +109,7 @@ pub enum StoreState {
     Empty,
 }
 
-impl StoreState {
+impl RebuildState {
     /// The state for sums that were read since a moment at which the store was rebuilding or not: sums from before the
     /// end of a rebuild may lack its last records.
     #[must_use]

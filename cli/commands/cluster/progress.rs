@@ -20,7 +20,7 @@ const REPEAT_EVERY: Duration = Duration::from_secs(10);
 
 /// Waits until an epoch is settled on all nodes that are up, and those of them that have left may be stopped.
 pub async fn settled(client: &Client, epoch: u64) -> Result<(), Failure> {
-    let phase = Phase::Settled;
+    let phase = Phase::Stable;
     let (end, mut shown, mut since) = (View { epoch, phase }, None, Instant::now());
     loop {
         let cluster = patiently(async || Ok(client.cluster().await?)).await?;
@@ -53,15 +53,15 @@ async fn check_not_cancelled(client: &Client, epoch: u64) -> Result<(), Failure>
 
 fn has_ended(cluster: &ClusterDescription, end: View) -> bool {
     let mut up = cluster.members.iter().filter(|member| member.is_up);
-    cluster.view >= end && up.all(|own| own.view >= end && !cluster.handing_on.contains(&own.node))
+    cluster.view >= end && up.all(|own| own.view >= end && !cluster.draining.contains(&own.node))
 }
 
 /// How far the change is, and what it waits for.
 pub fn progress(cluster: &ClusterDescription) -> String {
     let (View { epoch, phase }, moving) = (cluster.view, cluster.moving);
-    if phase == Phase::Settled {
-        let handing_on = cluster.handing_on.iter();
-        let notes: String = handing_on.map(|node| has_data(cluster, *node)).collect();
+    if phase == Phase::Stable {
+        let draining = cluster.draining.iter();
+        let notes: String = draining.map(|node| has_data(cluster, *node)).collect();
         return format!("epoch {epoch}, no change under way{notes}");
     }
     let awaited: Vec<_> = cluster.waits_for.iter().map(NodeId::to_string).collect();
@@ -99,7 +99,7 @@ pub(super) mod tests {
 
     const END: View = View {
         epoch: 2,
-        phase: Phase::Settled,
+        phase: Phase::Stable,
     };
 
     pub fn member(node: u64, is_up: bool) -> ClusterMember {
@@ -120,12 +120,12 @@ pub(super) mod tests {
     }
 
     /// Node 1 is up, and node 2 is down.
-    fn cluster(handing_on: &[u64]) -> ClusterDescription {
+    fn cluster(draining: &[u64]) -> ClusterDescription {
         ClusterDescription {
             view: END,
             moving: 12,
             waits_for: Vec::new(),
-            handing_on: handing_on.iter().copied().map(NodeId).collect(),
+            draining: draining.iter().copied().map(NodeId).collect(),
             members: vec![member(1, true), member(2, false)],
         }
     }

@@ -61,14 +61,14 @@ fn reason(wait: &TombstoneWait) -> String {
                 "the last known clock of {owner} is at {counter} for origin {origin}, and comparisons have to raise it to {needed}"
             )
         }
-        TombstoneWait::WriteLife { left_ms } => {
+        TombstoneWait::GracePeriod { left_ms } => {
             let seconds = left_ms.div_ceil(1000);
-            format!("it waits at least {seconds} s more for late writes (repair.write_life_ms)")
+            format!("it waits at least {seconds} s more for late writes (repair.max_write_age_ms)")
         }
         TombstoneWait::Fallback { node } => {
             format!("{node} has records of the partition to deliver")
         }
-        TombstoneWait::Comparison { peer } => format!("it waits for a comparison with {peer}"),
+        TombstoneWait::Exchange { peer } => format!("it waits for a comparison with {peer}"),
         TombstoneWait::Scrub => "the next pass of the scrub removes it".to_owned(),
     }
 }

@@ -39,7 +39,7 @@ enum State<Done> {
     Refused(RequestError),
     /// Refused, and changed as the refusal asks.
     Restamped,
-    Settled(Result<Done, Error>),
+    Stable(Result<Done, Error>),
 }
 
 impl<I: Item> Part<I> {
@@ -85,7 +85,7 @@ impl<I: Item> Part<I> {
 
     fn unsettled(&mut self) -> impl Iterator<Item = &mut Place<I>> {
         let places = self.places.iter_mut();
-        places.filter(|place| !matches!(place.state, State::Settled(_)))
+        places.filter(|place| !matches!(place.state, State::Stable(_)))
     }
 
     fn take(&mut self, outcomes: Outcomes<I::Done>, route: &Route, clock: &WriteClock) {
@@ -93,7 +93,7 @@ impl<I: Item> Part<I> {
             // A failed attempt of the frame counts for each of its items.
             place.failed.extend(route.failed.iter().cloned());
             place.state = match outcome {
-                Ok(done) => State::Settled(Ok(done)),
+                Ok(done) => State::Stable(Ok(done)),
                 Err(refusal) => place.refuse(refusal, route, clock),
             };
         }
@@ -102,7 +102,7 @@ impl<I: Item> Part<I> {
     fn settle_all(&mut self, error: &Error) {
         for place in self.unsettled() {
             let earlier = std::mem::take(&mut place.failed);
-            place.state = State::Settled(Err(error.clone().after(earlier)));
+            place.state = State::Stable(Err(error.clone().after(earlier)));
         }
     }
 
@@ -162,14 +162,14 @@ impl<I: Item> Place<I> {
         } else if may_change(&refusal) {
             State::Refused(refusal)
         } else {
-            State::Settled(Err(Error::of(std::mem::take(&mut self.failed))))
+            State::Stable(Err(Error::of(std::mem::take(&mut self.failed))))
         }
     }
 
     fn outcome(self) -> Option<Result<I::Output, Error>> {
         let in_doubt = self.is_in_doubt();
         match self.state {
-            State::Settled(outcome) => Some(outcome.map(|done| I::output(done, in_doubt))),
+            State::Stable(outcome) => Some(outcome.map(|done| I::output(done, in_doubt))),
             State::Refused(_) | State::Restamped => Some(Err(Error::of(self.failed))),
             // Unreachable: every round settles or refuses all items that it sent.
             State::Waiting => None,

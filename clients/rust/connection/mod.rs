@@ -198,7 +198,7 @@ mod tests {
             incarnation: IncarnationId(3),
             credits: 1,
             frame_limit: 100,
-            state: cartwheel_wire::message::hello::StoreState::Complete,
+            state: cartwheel_wire::message::hello::RebuildState::Complete,
             remembered: None,
         };
         let connection = Connection::new(welcome);

@@ -6,7 +6,7 @@ use cartwheel_wire::message::client::{
     BucketCreate, BucketDescription, BucketList, Delete, Deleted, Explain, Get, Got, List, Listed,
     Locate, Located, Put, PutDone, QuorumOptions, Ring, RingDescription,
 };
-use cartwheel_wire::message::hello::Speaker;
+use cartwheel_wire::message::hello::PeerKind;
 use cartwheel_wire::version::Attributes;
 use futures::StreamExt;
 use futures::future::join;
@@ -57,7 +57,7 @@ async fn hello_names_client_and_cluster() {
     let (client, (hello, _session)) = join(builder.build(), script).await;
     assert!(client.is_ok());
     assert_eq!(hello.cluster, Some(5_u128.to_be_bytes().to_vec()));
-    assert_eq!(hello.speaker, Speaker::Client("é".repeat(127)));
+    assert_eq!(hello.peer_kind, PeerKind::Client("é".repeat(127)));
 }
 
 #[tokio::test]

@@ -8,7 +8,7 @@ use cartwheel_client::{Client, ClientBuilder};
 use cartwheel_wire::limits::CLIENT_FRAME_LEN_MAX;
 use cartwheel_wire::message::client::{Get, Got, RequestError, Sibling};
 use cartwheel_wire::message::frame::{Flags, Frame, Parsed};
-use cartwheel_wire::message::hello::{Hello, StoreState, Welcome};
+use cartwheel_wire::message::hello::{Hello, RebuildState, Welcome};
 use cartwheel_wire::message::{Kind, Message, decode, encode};
 use cartwheel_wire::node::{IncarnationId, NodeId, StoreId};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -89,7 +89,7 @@ pub fn welcome() -> Welcome {
         incarnation: IncarnationId(3),
         credits: 1024,
         frame_limit: CLIENT_FRAME_LEN_MAX,
-        state: StoreState::Complete,
+        state: RebuildState::Complete,
         remembered: None,
     }
 }

@@ -33,7 +33,7 @@ fn step(scheduler: &mut Scheduler<JobKind>, kind: JobKind, bytes: u64, now: Mome
         bytes,
         ..StepReport::default()
     };
-    scheduler.finish(grant.step, Some(report), Foreground::default(), now);
+    scheduler.finish(grant.step, Some(report), ClientLoad::default(), now);
 }
 
 #[test]

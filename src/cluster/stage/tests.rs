@@ -19,7 +19,7 @@ fn list() -> MemberList {
 
 /// The members have their fair shares.
 fn ring() -> Ring {
-    let member = |node| crate::layout::Member {
+    let member = |node| crate::layout::LayoutMember {
         node: NodeId(node),
         client: String::new(),
         bridge: String::new(),
@@ -57,7 +57,7 @@ fn published() -> crate::membership::PublishedProfile {
 fn followed(ring: &Ring, epoch: Epoch) -> Ring {
     ring.with_layout(Layout::new(LayoutState {
         epoch,
-        phase: Phase::Settled,
+        phase: Phase::Stable,
         former: None,
     }))
 }

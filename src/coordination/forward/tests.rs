@@ -6,8 +6,8 @@ use bytes::Bytes;
 use super::*;
 use crate::bucket::Bucket;
 use crate::config::ReadFanout;
-use crate::coordination::{ClientRequest, Coordinator, CoordinatorOptions, Demand};
-use crate::layout::{Layout, Member};
+use crate::coordination::{ClientRequest, Coordinator, CoordinatorOptions, KeyRequest};
+use crate::layout::{Layout, LayoutMember};
 use crate::message::client::{Get, Put, QuorumOptions};
 use crate::node::{OperationId, ShardId};
 use crate::ring::Ring;
@@ -18,7 +18,7 @@ const NOW: Moment = Moment::from_micros(0);
 
 /// Node 5 of five, where node 1, 2 and 3 own every key.
 fn coordinator() -> Coordinator<()> {
-    let member = |node| Member {
+    let member = |node| LayoutMember {
         node: NodeId(node),
         client: String::new(),
         bridge: String::new(),
@@ -48,7 +48,7 @@ fn get() -> ClientRequest<()> {
         options: QuorumOptions::default(),
     };
     ClientRequest {
-        demand: Demand::Get(get),
+        key_request: KeyRequest::Get(get),
         ..put()
     }
 }
@@ -66,7 +66,7 @@ fn put() -> ClientRequest<()> {
     };
     ClientRequest {
         client: (),
-        demand: Demand::Put(put),
+        key_request: KeyRequest::Put(put),
         deadline: NOW.after(Duration::from_secs(5)),
         repeated: false,
         forwarded_by: None,

@@ -2,7 +2,7 @@
 
 use std::iter;
 
-use super::{Forgetting, Step};
+use super::{GcRounds, Stage};
 use crate::gc::{SliceClock, SliceClocks};
 use crate::message::client::TombstoneWait;
 use crate::node::NodeId;
@@ -25,26 +25,26 @@ pub struct KeptTombstone {
     pub history: History,
 }
 
-impl Forgetting {
+impl GcRounds {
     /// The reasons of the first step that a tombstone has not passed; at least one.
     pub fn waits_of(
         &self,
         tombstone: &KeptTombstone,
-        forgettable: &SliceClocks,
+        gc_watermark: &SliceClocks,
         now: Moment,
     ) -> Vec<TombstoneWait> {
-        let clock = forgettable.get(&tombstone.slice);
+        let clock = gc_watermark.get(&tombstone.slice);
         if clock.is_some_and(|clock| tombstone.history.is_within(|dot| clock.covers(dot))) {
             return vec![TombstoneWait::Scrub];
         }
         let steps = [
             self.clocks_below(tombstone),
             self.fallbacks(tombstone.slice),
-            self.step_waits(now),
+            self.stage_waits(now),
         ];
         let first = steps.into_iter().find(|waits| !waits.is_empty());
         // A node without peers goes on at its next round.
-        first.unwrap_or_else(|| vec![TombstoneWait::WriteLife { left_ms: 0 }])
+        first.unwrap_or_else(|| vec![TombstoneWait::GracePeriod { left_ms: 0 }])
     }
 
     fn clocks_below(&self, tombstone: &KeptTombstone) -> Vec<TombstoneWait> {
@@ -76,18 +76,18 @@ impl Forgetting {
     }
 
     /// What the current round waits for.
-    pub fn step_waits(&self, now: Moment) -> Vec<TombstoneWait> {
+    pub fn stage_waits(&self, now: Moment) -> Vec<TombstoneWait> {
         let peers = match &self.step {
-            Step::Aging(until) if now < *until => {
+            Stage::Aging(until) if now < *until => {
                 let left_ms = until.since(now).as_millis() as u64;
-                return vec![TombstoneWait::WriteLife { left_ms }];
+                return vec![TombstoneWait::GracePeriod { left_ms }];
             }
-            Step::Aging(_) => &self.peers,
-            Step::Asking(left) | Step::Exchanging(left) => left,
+            Stage::Aging(_) => &self.peers,
+            Stage::Asking(left) | Stage::Exchanging(left) => left,
         };
         peers
             .iter()
-            .map(|&peer| TombstoneWait::Comparison { peer })
+            .map(|&peer| TombstoneWait::Exchange { peer })
             .collect()
     }
 }

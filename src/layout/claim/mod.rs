@@ -11,8 +11,8 @@
 //! The same demand gives the same layout on every machine.
 
 mod balance;
-mod demand;
 mod fill;
+mod key_request;
 mod owner_sets;
 mod places;
 mod preference;
@@ -20,24 +20,25 @@ mod roster;
 mod shares;
 mod spread;
 
-pub use demand::{Candidate, ClaimError, Demand};
+pub use key_request::{Candidate, ClaimError, KeyRequest};
 
-use crate::node::NodeId;
 use balance::Balance;
 use owner_sets::OwnerSets;
 use roster::{Former, Roster};
 use shares::{Bounds, Shares};
 
+use crate::node::NodeId;
+
 /// The owners of each partition in order of preference: a bucket with n = k takes the first k. There are
-/// [`Demand::depth`] of them, or as many as there are nodes with a capacity.
-pub fn claim(demand: &Demand<'_>) -> Result<Vec<Vec<NodeId>>, ClaimError> {
-    demand::check(demand)?;
-    let roster = Roster::new(demand.candidates);
-    let former = Former::new(demand, &roster);
-    let depth = demand.depth.min(roster.len());
-    let shares = Shares::new(&roster, demand.partitions, depth);
+/// [`KeyRequest::depth`] of them, or as many as there are nodes with a capacity.
+pub fn claim(key_request: &KeyRequest<'_>) -> Result<Vec<Vec<NodeId>>, ClaimError> {
+    key_request::check(key_request)?;
+    let roster = Roster::new(key_request.candidates);
+    let former = Former::new(key_request, &roster);
+    let depth = key_request.depth.min(roster.len());
+    let shares = Shares::new(&roster, key_request.partitions, depth);
     let mut sets = OwnerSets::new(&roster, &former, &shares, depth);
-    let mut places = sets.kept(demand.partitions);
+    let mut places = sets.kept(key_request.partitions);
     fill::fill(&mut places, &sets, &shares.nodes);
     let bounds = [&shares.nodes[..], &[Bounds { least: 0, most: 0 }]].concat();
     Balance::new(&mut places, &mut sets, &bounds).settle();

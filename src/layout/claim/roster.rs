@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::demand::{Candidate, Demand};
+use super::key_request::{Candidate, KeyRequest};
 use crate::node::NodeId;
 
 /// The candidates with a capacity, by id, so that their order in the demand does not matter.
@@ -45,11 +45,11 @@ pub struct Former(Vec<Vec<Option<usize>>>);
 
 impl Former {
     /// Nodes that are gone keep their position in the lists, so that prefixes stay what they were.
-    pub fn new(demand: &Demand<'_>, roster: &Roster) -> Self {
+    pub fn new(key_request: &KeyRequest<'_>, roster: &Roster) -> Self {
         let number = |node: &NodeId| roster.nodes.binary_search(node).ok();
         let numbers = |list: &Vec<NodeId>| list.iter().map(number).collect();
-        let mut lists: Vec<_> = demand.current.iter().map(numbers).collect();
-        lists.resize(demand.partitions, Vec::new());
+        let mut lists: Vec<_> = key_request.current.iter().map(numbers).collect();
+        lists.resize(key_request.partitions, Vec::new());
         Self(lists)
     }
 

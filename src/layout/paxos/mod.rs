@@ -10,7 +10,7 @@
 //!   a majority accepted: Chosen(value), on every node that asks, for ever
 //! ```
 //!
-//! The proposer's node asks for a [`Step`], sends its request to all voters at once, and hands over the
+//! The proposer's node asks for a [`ProposalStep`], sends its request to all voters at once, and hands over the
 //! replies in any order; late ones and duplicates do no harm. A reply goes to the proposal that asked for it,
 //! never to another one of the same node, since both may have the same ballot.
 //!
@@ -29,7 +29,7 @@
 //!
 //! A value can leave voters out that are lost for good: it begins a lineage ([`Value`] tells it from an ordinary one). All
 //! others have to agree. What they accept then is not in force, as an ordinary value would be: that begins when its
-//! proposer follows it, and this must not have promised a newer ballot ([`Vote::is_outpaced`]). So no ordinary proposal
+//! proposer follows it, and this must not have promised a newer ballot ([`Vote::is_preempted`]). So no ordinary proposal
 //! adopts such a value, and one that has failed never takes effect behind the back of its operator.
 //!
 //! It promises that no two nodes follow different values. It leaves to others who may vote, and how the
@@ -41,7 +41,7 @@ mod tally;
 mod vote;
 
 pub use ballot::Ballot;
-pub use proposal::{Proposal, Request, Step, Value, Voters};
+pub use proposal::{Proposal, ProposalStep, Request, Value, Voters};
 pub use tally::VotersMissing;
 pub use vote::{Accepted, Promise, Refused, Unsaved, Vote};
 

@@ -87,7 +87,7 @@ pub enum Request<V> {
 
 /// What the proposer does next.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Step<V> {
+pub enum ProposalStep<V> {
     /// Send this request to these voters at once. It is returned once.
     Send(Request<V>, Vec<NodeId>),
     /// Wait for the next reply.
@@ -96,7 +96,7 @@ pub enum Step<V> {
     Chosen(V),
     /// This attempt has failed: another proposer has a newer ballot, or all voters have to take part. The proposer waits
     /// for a random time, so that two don't outpace each other for ever, and begins again with this round.
-    Outpaced {
+    Preempted {
         /// Newer than all rounds that the voters have promised.
         round: u64,
     },
@@ -129,24 +129,24 @@ impl<V: Value> Proposal<V> {
     }
 
     /// The next step. Ask for it at the beginning and after each reply.
-    pub fn step(&mut self) -> Step<V> {
+    pub fn step(&mut self) -> ProposalStep<V> {
         if self.stage == Stage::Begun {
             return self.send(Stage::Preparing, Request::Prepare(self.ballot));
         }
         match self.tally.outcome() {
-            Outcome::Open => Step::Wait,
+            Outcome::Open => ProposalStep::Wait,
             Outcome::Agreed if self.stage == Stage::Preparing => {
                 let request = Request::Accept(self.ballot, self.value());
                 self.send(Stage::Accepting, request)
             }
-            Outcome::Agreed => Step::Chosen(self.value()),
-            Outcome::Outpaced => Step::Outpaced {
+            Outcome::Agreed => ProposalStep::Chosen(self.value()),
+            Outcome::Preempted => ProposalStep::Preempted {
                 round: self.next_round(),
             },
-            Outcome::Forgotten => Step::Outpaced {
+            Outcome::Purged => ProposalStep::Preempted {
                 round: self.next_round().max(Ballot::FIRST_ROUND_OF_ALL),
             },
-            Outcome::Missing(missing) => Step::Missing(missing),
+            Outcome::Missing(missing) => ProposalStep::Missing(missing),
         }
     }
 
@@ -159,10 +159,10 @@ impl<V: Value> Proposal<V> {
         self.newest.round.saturating_add(1)
     }
 
-    fn send(&mut self, stage: Stage, request: Request<V>) -> Step<V> {
+    fn send(&mut self, stage: Stage, request: Request<V>) -> ProposalStep<V> {
         self.stage = stage;
         self.tally = Tally::of(&self.voters, self.ballot);
-        Step::Send(request, self.tally.awaited())
+        ProposalStep::Send(request, self.tally.awaited())
     }
 
     /// Records a voter's reply to [`Request::Prepare`].
@@ -198,7 +198,7 @@ impl<V: Value> Proposal<V> {
     }
 
     fn refused(&mut self, voter: NodeId, refused: Refused) {
-        if let Refused::Outpaced { promised } = refused {
+        if let Refused::Preempted { promised } = refused {
             if promised < self.ballot {
                 return; // A late reply to an earlier attempt.
             }

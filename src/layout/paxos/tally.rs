@@ -32,9 +32,9 @@ pub(super) enum Outcome {
     /// A majority has agreed.
     Agreed,
     /// A majority is available, and too many of it have promised a newer ballot.
-    Outpaced,
+    Preempted,
     /// No majority will ever be available: so many votes are lost.
-    Forgotten,
+    Purged,
     /// Too few voters are available.
     Missing(VotersMissing),
 }
@@ -43,7 +43,7 @@ pub(super) enum Outcome {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "{available} of {members} members can vote, and {required} have to{}: start the others, or name all that are lost for good with `cluster commit --without`",
-    causes(silent, unfit)
+    causes(silent, rejected)
 )]
 pub struct VotersMissing {
     /// The voters that have to agree: a majority, or all where too many votes are lost.
@@ -55,7 +55,7 @@ pub struct VotersMissing {
     /// The voters without a reply.
     pub silent: Vec<NodeId>,
     /// The voters that may not vote, with their reasons.
-    pub unfit: Vec<(NodeId, String)>,
+    pub rejected: Vec<(NodeId, String)>,
 }
 
 impl Tally {
@@ -98,20 +98,20 @@ impl Tally {
         let required = self.required;
         let agreed = self.count(|reply| *reply == Reply::Agreed);
         let awaited = self.count(|reply| *reply == Reply::Awaited);
-        let outpaced =
-            self.count(|reply| matches!(reply, Reply::Refused(Refused::Outpaced { .. })));
-        let forgetful = self.count(|reply| *reply == Reply::Refused(Refused::Forgetful));
+        let preempted =
+            self.count(|reply| matches!(reply, Reply::Refused(Refused::Preempted { .. })));
+        let forgetful = self.count(|reply| *reply == Reply::Refused(Refused::VoteLost));
         let lost = self.count(|reply| *reply == Reply::Lost);
         if agreed >= required {
             Outcome::Agreed
         } else if agreed + awaited >= required {
             Outcome::Open
         } else if forgetful > 0 && forgetful + lost + required > self.replies.len() {
-            Outcome::Forgotten
-        } else if agreed + awaited + outpaced >= required {
-            Outcome::Outpaced
+            Outcome::Purged
+        } else if agreed + awaited + preempted >= required {
+            Outcome::Preempted
         } else {
-            Outcome::Missing(self.missing(required, agreed + awaited + outpaced))
+            Outcome::Missing(self.missing(required, agreed + awaited + preempted))
         }
     }
 
@@ -128,15 +128,15 @@ impl Tally {
             members: self.replies.len(),
             available,
             silent: Vec::new(),
-            unfit: Vec::new(),
+            rejected: Vec::new(),
         };
         for (voter, reply) in &self.replies {
             match reply {
                 Reply::Silent => missing.silent.push(*voter),
-                Reply::Refused(refused @ (Refused::Unfit { .. } | Refused::Forgetful)) => {
-                    missing.unfit.push((*voter, refused.to_string()));
+                Reply::Refused(refused @ (Refused::Rejected { .. } | Refused::VoteLost)) => {
+                    missing.rejected.push((*voter, refused.to_string()));
                 }
-                Reply::Lost => missing.unfit.push((*voter, "it was removed".to_owned())),
+                Reply::Lost => missing.rejected.push((*voter, "it was removed".to_owned())),
                 _ => {}
             }
         }
@@ -144,10 +144,10 @@ impl Tally {
     }
 }
 
-fn causes(silent: &[NodeId], unfit: &[(NodeId, String)]) -> String {
+fn causes(silent: &[NodeId], rejected: &[(NodeId, String)]) -> String {
     let silent: Vec<String> = silent.iter().map(NodeId::to_string).collect();
     let silent = (!silent.is_empty()).then(|| format!("; no reply of {}", silent.join(", ")));
-    let unfit = unfit.iter();
-    let unfit = unfit.map(|(voter, cause)| format!("; {voter} can't vote: {cause}"));
-    silent.into_iter().chain(unfit).collect()
+    let rejected = rejected.iter();
+    let rejected = rejected.map(|(voter, cause)| format!("; {voter} can't vote: {cause}"));
+    silent.into_iter().chain(rejected).collect()
 }

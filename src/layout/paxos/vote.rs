@@ -6,7 +6,7 @@ use super::{Ballot, Value};
 
 /// The vote of one store on one epoch. A voter that forgets it could help to choose a second value. So a
 /// store that may have lost it takes part in rounds of all voters only, and one that has dropped it because the
-/// epoch is in force refuses as [`Refused::Unfit`].
+/// epoch is in force refuses as [`Refused::Rejected`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Vote<V> {
     promised: Option<Ballot>,
@@ -37,16 +37,16 @@ pub struct Promise<V> {
 pub enum Refused {
     /// It has promised another proposer to do so.
     #[error("promised to ballot {promised}")]
-    Outpaced {
+    Preempted {
         /// The newest ballot that has its promise.
         promised: Ballot,
     },
     /// It may have lost a vote, and takes part only where all do.
     #[error("its store is new, and may have lost a vote")]
-    Forgetful,
+    VoteLost,
     /// It may not vote now. The caller of [`Vote`] decides that, before it asks for the vote.
     #[error("{cause}")]
-    Unfit {
+    Rejected {
         /// The reason, for the operator.
         cause: String,
     },
@@ -71,7 +71,7 @@ impl<V> Default for Vote<V> {
 
 impl<V: Value> Vote<V> {
     /// Whether it has promised a newer ballot.
-    pub fn is_outpaced(&self, ballot: Ballot) -> bool {
+    pub fn is_preempted(&self, ballot: Ballot) -> bool {
         self.promised > Some(ballot)
     }
 
@@ -88,7 +88,7 @@ impl<V: Value> Vote<V> {
     /// restarted in between, one at most gets a majority, and no node needs to save its rounds.
     pub fn promise(&self, ballot: Ballot) -> Result<Unsaved<V, Promise<V>>, Refused> {
         match self.promised {
-            Some(promised) if promised >= ballot => Err(Refused::Outpaced { promised }),
+            Some(promised) if promised >= ballot => Err(Refused::Preempted { promised }),
             _ => Ok(Unsaved {
                 vote: Self {
                     promised: Some(ballot),
@@ -105,7 +105,7 @@ impl<V: Value> Vote<V> {
     /// Accepts a value, unless a newer ballot has a promise. The reply names the ballot.
     pub fn accept(&self, ballot: Ballot, value: V) -> Result<Unsaved<V, Ballot>, Refused> {
         match self.promised {
-            Some(promised) if promised > ballot => Err(Refused::Outpaced { promised }),
+            Some(promised) if promised > ballot => Err(Refused::Preempted { promised }),
             _ => Ok(Unsaved {
                 vote: Self {
                     promised: Some(ballot),
@@ -154,9 +154,9 @@ mod tests {
         Vote::default().promise(ballot(round)).unwrap().saved().0
     }
 
-    fn outpaced(round: u64) -> Refused {
+    fn preempted(round: u64) -> Refused {
         let promised = ballot(round);
-        Refused::Outpaced { promised }
+        Refused::Preempted { promised }
     }
 
     #[test]
@@ -173,14 +173,14 @@ mod tests {
     #[test]
     fn an_older_ballot_gets_neither_promise_nor_acceptance() {
         let vote = promised(5);
-        assert_eq!(vote.promise(ballot(4)).unwrap_err(), outpaced(5));
-        assert_eq!(vote.accept(ballot(4), 'a').unwrap_err(), outpaced(5));
+        assert_eq!(vote.promise(ballot(4)).unwrap_err(), preempted(5));
+        assert_eq!(vote.accept(ballot(4), 'a').unwrap_err(), preempted(5));
     }
 
     #[test]
     fn a_ballot_is_promised_once_and_may_be_accepted_again() {
         let vote = promised(5);
-        assert_eq!(vote.promise(ballot(5)).unwrap_err(), outpaced(5));
+        assert_eq!(vote.promise(ballot(5)).unwrap_err(), preempted(5));
         let (vote, _) = vote.accept(ballot(5), 'a').unwrap().saved();
         let (again, _) = vote.accept(ballot(5), 'a').unwrap().saved();
         assert_eq!(again, vote);
@@ -197,6 +197,6 @@ mod tests {
     #[test]
     fn an_acceptance_is_a_promise_too() {
         let (vote, _) = promised(2).accept(ballot(5), 'a').unwrap().saved();
-        assert_eq!(vote.accept(ballot(4), 'b').unwrap_err(), outpaced(5));
+        assert_eq!(vote.accept(ballot(4), 'b').unwrap_err(), preempted(5));
     }
 }

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use super::*;
 use crate::key::{BucketId, KeyHash};
-use crate::layout::{Layout, Member};
+use crate::layout::{Layout, LayoutMember};
 use crate::limits::LIST_HEDGE;
 use crate::store::SliceId;
 
@@ -30,7 +30,7 @@ struct Owners {
 
 impl Owners {
     fn new() -> Self {
-        let member = |node| Member {
+        let member = |node| LayoutMember {
             node: NodeId(node),
             client: String::new(),
             bridge: String::new(),

@@ -172,7 +172,7 @@ fn a_version_that_a_merge_drops_becomes_a_ghost() {
 fn a_write_does_not_become_its_own_ghost() {
     let (mut record, value) = (Record::new(), version(A, 5));
     let mut context = Context::default();
-    context.ghosts.insert(value.request);
+    context.dedup_ids.insert(value.request);
     record.replace(&context, value.request, ConflictRule::Siblings);
     record.write(value, ConflictRule::Siblings);
     assert_eq!(merged([&record, &record]).siblings(), 1);

@@ -254,8 +254,8 @@ fn between_nodes() -> Vec<(&'static str, RequestError)> {
             },
         ),
         (
-            "DeclaredLost",
-            RequestError::DeclaredLost {
+            "ForceRemoved",
+            RequestError::ForceRemoved {
                 node,
                 by: NodeId(1),
                 lineage: vec![7],

@@ -1,7 +1,7 @@
 //! Greetings.
 
 use cartwheel::fixed_settings::FixedSettings;
-use cartwheel::message::hello::{Hello, PROTOCOL_VERSIONS, Speaker, StoreState, Welcome};
+use cartwheel::message::hello::{Hello, PROTOCOL_VERSIONS, PeerKind, RebuildState, Welcome};
 use cartwheel::node::{IncarnationId, NodeId, StoreId};
 use cartwheel::store::StoreAge;
 use cartwheel::version::SecretDigest;
@@ -24,7 +24,7 @@ pub fn examples() -> Vec<Example> {
             "a node",
             Hello {
                 cluster: Some(CLUSTER.to_vec()),
-                speaker: node(),
+                peer_kind: node(),
                 ..client()
             },
         ),
@@ -39,7 +39,7 @@ pub fn examples() -> Vec<Example> {
                 incarnation: IncarnationId(0x0102_0304_0506_0708),
                 credits: 1024,
                 frame_limit: 10 * 1024 * 1024,
-                state: StoreState::Complete,
+                state: RebuildState::Complete,
                 remembered: None,
             },
         ),
@@ -50,13 +50,13 @@ fn client() -> Hello {
     Hello {
         versions: PROTOCOL_VERSIONS,
         cluster: None,
-        speaker: Speaker::Client("cartwheel-cli".to_owned()),
+        peer_kind: PeerKind::Client("cartwheel-cli".to_owned()),
         credentials: Vec::new(),
     }
 }
 
-fn node() -> Speaker {
-    Speaker::Node {
+fn node() -> PeerKind {
+    PeerKind::Node {
         node: NodeId(2),
         store: StoreId(0x1122_3344_5566_7788),
         incarnation: IncarnationId(9),
@@ -67,7 +67,7 @@ fn node() -> Speaker {
             members: vec![NodeId(1), NodeId(2), NodeId(3)],
             secret: SecretDigest(*b"digest of secret"),
         },
-        state: StoreState::Partial,
+        state: RebuildState::Partial,
         remembered: Some(AGE),
     }
 }
@@ -79,6 +79,6 @@ mod tests {
 
     #[test]
     fn every_speaker_has_an_example() {
-        assert_all_shown(&[client().speaker, node()]);
+        assert_all_shown(&[client().peer_kind, node()]);
     }
 }

@@ -5,8 +5,8 @@ use cartwheel::bucket::Bucket;
 use cartwheel::layout::claim::Candidate;
 use cartwheel::layout::paxos::{Accepted, Ballot, Promise, Refused};
 use cartwheel::layout::{
-    Epoch, EpochRecord, FormerMember, LayoutState, Lineage, Member, MemberEvent, Metadata, Phase,
-    Turn, View,
+    Epoch, EpochRecord, FormerMember, LayoutMember, LayoutState, Lineage, MemberEvent, Metadata,
+    Phase, Revision, View,
 };
 use cartwheel::membership::MemberState;
 use cartwheel::message::client::{
@@ -138,7 +138,7 @@ fn of_nodes() -> Vec<Example> {
         value: epoch(),
     }];
     let promise = Promise { ballot, accepted };
-    let refused = Refused::Outpaced {
+    let refused = Refused::Preempted {
         promised: self::ballot(2),
     };
     let state = LayoutState {
@@ -196,7 +196,7 @@ fn cluster() -> ClusterDescription {
         view: VIEW,
         moving: 12,
         waits_for: vec![NodeId(1)],
-        handing_on: vec![NodeId(2)],
+        draining: vec![NodeId(2)],
         members: vec![member],
     }
 }
@@ -229,21 +229,21 @@ fn planned() -> PlannedLayout {
 }
 
 fn epoch() -> Epoch {
-    let member = Member {
+    let member = LayoutMember {
         node: NodeId(1),
         client: "10.0.0.1:7400".to_owned(),
         bridge: "10.0.0.1:7401".to_owned(),
     };
     Epoch {
         number: 2,
-        after: Turn {
+        after: Revision {
             epoch: 1,
             metadata: 0,
         },
         lineage: Lineage::default().without(&[NodeId(3)], 7),
         members: vec![member],
         owners: vec![vec![NodeId(1)]],
-        departed: vec![FormerMember {
+        decommissioned: vec![FormerMember {
             node: NodeId(2),
             since: 2,
         }],

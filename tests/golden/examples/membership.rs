@@ -62,7 +62,7 @@ fn published() -> PublishedProfile {
             },
             copied: 1,
             confirmed: 1,
-            handed_on: 0,
+            drained_epoch: 0,
             lineage: 0,
             metadata: 0,
         },

@@ -174,7 +174,7 @@ fn hints() -> Vec<Example> {
 
 const VIEW: View = View {
     epoch: 1,
-    phase: Phase::Settled,
+    phase: Phase::Stable,
 };
 
 fn operation(slot: u32) -> OperationId {

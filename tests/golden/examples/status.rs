@@ -9,7 +9,7 @@ use cartwheel::failure::PeerState;
 use cartwheel::message::client::{
     ClockStatus, Counters, CountersDescription, ExtensionState, ExtensionStatus, Founding,
     FoundingDescription, Hints, HintsDescription, HintsForOwner, Locate, Located,
-    MemberDescription, PeerComparisons, PeerStatus, Repair, RepairDescription, RepairNow, Ring,
+    MemberDescription, PeerRepair, PeerStatus, Repair, RepairDescription, RepairNow, Ring,
     RingDescription, ShardStatus, SliceProof, Status, StatusDescription,
 };
 use cartwheel::node::{NodeId, StoreId};
@@ -68,14 +68,14 @@ pub fn examples() -> Vec<Example> {
 }
 
 fn repair() -> RepairDescription {
-    let up = PeerComparisons {
+    let up = PeerRepair {
         peer: NodeId(2),
         complete_ms: Some(1200),
         received: 7,
         compared: 30,
         error: None,
     };
-    let down = PeerComparisons {
+    let down = PeerRepair {
         peer: NodeId(3),
         complete_ms: None,
         received: 0,
@@ -85,7 +85,7 @@ fn repair() -> RepairDescription {
     RepairDescription {
         node: NodeId(1),
         is_paused: true,
-        is_new: true,
+        is_rebuilding: true,
         missing_slices: 12,
         peers: vec![up, down],
         unreadable: vec![17],
@@ -188,8 +188,8 @@ fn counters() -> CountersDescription {
         replicas: ReplicaCounters {
             corrupt: 1,
             lost: 2,
-            ghosts_dropped: 3,
-            forgotten: 8,
+            dedup_ids_dropped: 3,
+            purged: 8,
             settled: 9,
             origins: 4,
             hints: 5,
@@ -200,8 +200,8 @@ fn counters() -> CountersDescription {
             records: 100,
             bytes: 20_000,
             tombstones: 3,
-            ghosts: 5,
-            ghost_bytes: 40,
+            dedup_ids: 5,
+            dedup_id_bytes: 40,
         }),
         disk: Some(disk()),
         lists: outcomes(50),

@@ -29,7 +29,7 @@ pub fn examples() -> Vec<Example> {
         ),
         kept(
             "writes may be in flight",
-            vec![TombstoneWait::WriteLife { left_ms: 40_000 }],
+            vec![TombstoneWait::GracePeriod { left_ms: 40_000 }],
         ),
         kept(
             "a fallback has records",
@@ -37,7 +37,7 @@ pub fn examples() -> Vec<Example> {
         ),
         kept(
             "a comparison is due",
-            vec![TombstoneWait::Comparison { peer }],
+            vec![TombstoneWait::Exchange { peer }],
         ),
         kept("it may go", vec![TombstoneWait::Scrub]),
     ]

@@ -5,7 +5,7 @@ use cartwheel::gc::SliceClock;
 use cartwheel::key::PartitionId;
 use cartwheel::layout::{Phase, View};
 use cartwheel::merkle::TreeNode;
-use cartwheel::message::hello::StoreState;
+use cartwheel::message::hello::RebuildState;
 use cartwheel::message::tree::{
     NodeContents, RecordsPull, RecordsPulled, SliceClocksQuery, SliceClocksRead, TreeChildren,
     TreeChildrenRead, TreeRoots, TreeRootsRead,
@@ -48,12 +48,12 @@ pub fn examples() -> Vec<Example> {
             "with a sum, and one that is unknown",
             TreeRootsRead {
                 as_of: WallTime(1_800_000_000_500),
-                state: StoreState::Complete,
+                state: RebuildState::Complete,
                 view: View {
                     epoch: 1,
-                    phase: Phase::Settled,
+                    phase: Phase::Stable,
                 },
-                opening: 5,
+                origins_digest: 5,
                 origins: vec![Origin(7), Origin(8)],
                 clocks: vec![clock.clone()],
                 slices: vec![(SLICE, Some((u64::MAX, 7)), 0), (SLICE, None, 0)],
@@ -64,7 +64,7 @@ pub fn examples() -> Vec<Example> {
         reply::<TreeChildren>(
             "of four children",
             TreeChildrenRead {
-                opening: 7,
+                origins_digest: 7,
                 sums: vec![Some(0), Some(1), None, Some(u64::MAX)],
             },
         ),
@@ -111,6 +111,6 @@ fn pulled() -> RecordsPulled {
         summed: vec![Some(3), None],
         holds_back: true,
         is_whole: true,
-        opening: 5,
+        origins_digest: 5,
     }
 }

@@ -5,7 +5,7 @@ use cartwheel::key::BucketId;
 use cartwheel::limits::{CLIENT_FRAME_LEN_MAX, SESSION_REQUESTS_MAX};
 use cartwheel::message::client::{Get, Got, Put, PutDone, QuorumOptions, RequestError, Sibling};
 use cartwheel::message::frame::{Flags, Frame};
-use cartwheel::message::hello::{Hello, PROTOCOL_VERSIONS, Speaker, StoreState, Welcome};
+use cartwheel::message::hello::{Hello, PROTOCOL_VERSIONS, PeerKind, RebuildState, Welcome};
 use cartwheel::message::{Kind, Message, encode_as};
 use cartwheel::node::{IncarnationId, NodeId, StoreId};
 use cartwheel::version::{Attributes, Context, ContextSecret, Dot, Origin, RequestId, Stamp};
@@ -76,7 +76,7 @@ fn hello() -> Hello {
     Hello {
         versions: PROTOCOL_VERSIONS,
         cluster: None,
-        speaker: Speaker::Client("example".to_owned()),
+        peer_kind: PeerKind::Client("example".to_owned()),
         credentials: Vec::new(),
     }
 }
@@ -91,7 +91,7 @@ fn welcome() -> Welcome {
         incarnation: IncarnationId(0x0102_0304_0506_0708),
         credits: SESSION_REQUESTS_MAX,
         frame_limit: CLIENT_FRAME_LEN_MAX,
-        state: StoreState::Complete,
+        state: RebuildState::Complete,
         remembered: None,
     }
 }

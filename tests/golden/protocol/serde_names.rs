@@ -2,9 +2,9 @@
 
 use serde::de::value::StrDeserializer;
 use serde::de::{
-    Deserialize, DeserializeSeed, Deserializer, EnumAccess, VariantAccess, Visitor, value::Error,
+    Deserialize, DeserializeSeed, Deserializer, EnumAccess, Error as _, IntoDeserializer,
+    VariantAccess, Visitor, value::Error,
 };
-use serde::de::{Error as _, IntoDeserializer};
 use serde::forward_to_deserialize_any;
 
 /// What a type is made of.
@@ -137,15 +137,15 @@ impl<'de> VariantAccess<'de> for &mut Recorder {
 
 #[test]
 fn shapes_are_told_as_they_are() {
-    use cartwheel::message::hello::{Speaker, Welcome};
+    use cartwheel::message::hello::{PeerKind, Welcome};
     let Shape::Fields(fields) = shape_of::<Welcome>() else {
         panic!("Welcome is a struct");
     };
     assert_eq!(fields[..2], ["cluster", "node"]);
     let variants = Shape::Variants(owned(&["Client", "Node"]));
-    assert_eq!(shape_of::<Speaker>(), variants);
-    assert_eq!(shape_of_variant::<Speaker>("Client"), Shape::OneValue);
-    let Shape::Fields(fields) = shape_of_variant::<Speaker>("Node") else {
+    assert_eq!(shape_of::<PeerKind>(), variants);
+    assert_eq!(shape_of_variant::<PeerKind>("Client"), Shape::OneValue);
+    let Shape::Fields(fields) = shape_of_variant::<PeerKind>("Node") else {
         panic!("Node has named fields");
     };
     assert_eq!(fields[..2], ["node", "store"]);

@@ -19,12 +19,12 @@ use cartwheel::message::client::{
     GetBatch, Got, Hints, HintsDescription, HintsForOwner, JobChange, JobDescription, JobKind,
     JobState, Jobs, JobsChange, JobsDescription, LayoutCancel, LayoutCommit, LayoutHistory,
     LayoutPlan, LayoutStage, List, Listed, Locate, Located, MemberChange, MemberDescription,
-    MemberShare, Outcomes, PeerComparisons, PeerStatus, PlanWarning, PlannedLayout, Put, PutBatch,
+    MemberShare, Outcomes, PeerRepair, PeerStatus, PlanWarning, PlannedLayout, Put, PutBatch,
     PutDone, QuorumOptions, RebuildStatus, Repair, RepairDescription, RepairNow, RequestError,
     Ring, RingDescription, ShardStatus, Sibling, SliceProof, StagedChange, Status,
     StatusDescription, Tombstone, TombstoneDescription, TombstoneWait,
 };
-use cartwheel::message::hello::{Hello, Speaker, StoreState, Welcome};
+use cartwheel::message::hello::{Hello, PeerKind, RebuildState, Welcome};
 use cartwheel::message::{Kind, TABLE};
 use cartwheel::store::{DiskUsage, StoreAge};
 use cartwheel::version::{Attributes, ConflictRule, ContextError, Dot, Issued};
@@ -82,7 +82,7 @@ fn structs() -> Vec<(&'static str, Shape)> {
         MemberChange,
         MemberDescription,
         MemberShare,
-        PeerComparisons,
+        PeerRepair,
         PeerStatus,
         PlannedLayout,
         Put,
@@ -154,9 +154,9 @@ fn enums() -> Vec<(&'static str, Shape, VariantShape)> {
         PlanWarning,
         RequestError,
         SettingConflict,
-        Speaker,
+        PeerKind,
         StagedChange,
-        StoreState,
+        RebuildState,
         TombstoneWait,
         JobChange,
         JobKind,

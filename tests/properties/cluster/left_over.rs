@@ -17,7 +17,7 @@ impl Cluster {
             .iter()
             .filter(|node| target.owners().contains(&node.id));
         let records: BTreeSet<_> = owners
-            .map(|node| node.stored(&target.stored).map(without_ghosts))
+            .map(|node| node.stored(&target.stored).map(without_dedup_ids))
             .collect();
         if records.len() != 1 {
             complaints.push(format!("owners hold {} different records", records.len()));
@@ -39,6 +39,6 @@ impl Cluster {
 }
 
 /// What owners have to agree on.
-fn without_ghosts(record: Bytes) -> Bytes {
-    Record::decode(&record).map_or(record, |record| record.without_ghosts().encode())
+fn without_dedup_ids(record: Bytes) -> Bytes {
+    Record::decode(&record).map_or(record, |record| record.without_dedup_ids().encode())
 }

@@ -14,20 +14,20 @@ use std::time::Duration;
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
 use cartwheel::config::ReadFanout;
-use cartwheel::coordination::{ClientRequest, CoordinatorOptions, Demand};
-use cartwheel::layout::{Layout, Member};
+use cartwheel::coordination::{ClientRequest, CoordinatorOptions, KeyRequest};
+use cartwheel::layout::{Layout, LayoutMember};
 use cartwheel::message::client::{Delete, Get, Put, QuorumOptions, RequestError};
 use cartwheel::node::{NodeId, OperationId};
 use cartwheel::ring::{Ring, Target};
 use cartwheel::store::{Family, ReplicaStore, StoreOperation};
 use cartwheel::time::Moment;
 use cartwheel::version::{ConflictRule, ContextSecret, Record, RequestId};
-
-pub use clients::Fate;
 use clients::{Clients, Seen, Value, Wanted, bytes_of};
 use message::{Body, Message};
-pub use node::Random;
 use node::{Node, Outcome, Surroundings};
+
+pub use clients::Fate;
+pub use node::Random;
 pub use step::{Step, calm_run, stormy_run, weather};
 
 /// How many nodes there are: one more than owners, so that some requests are forwarded.
@@ -276,7 +276,7 @@ impl Cluster {
     }
 
     fn put(&mut self, via: usize, value: Value, seen: Seen) {
-        let demand = Demand::Put(Put {
+        let key_request = KeyRequest::Put(Put {
             issued: None,
             bucket: "default".to_owned(),
             key: Bytes::from_static(KEY),
@@ -295,7 +295,7 @@ impl Cluster {
         if self.rule() == ConflictRule::Refuse && seen.context.is_empty() {
             self.clients.puts_blind(value);
         }
-        self.ask(via, demand, Wanted::Put { value, seen });
+        self.ask(via, key_request, Wanted::Put { value, seen });
     }
 
     /// The client of the first put repeats it, through any node.
@@ -320,7 +320,7 @@ impl Cluster {
     }
 
     fn delete(&mut self, via: usize, seen: Seen) {
-        let demand = Demand::Delete(Delete {
+        let key_request = KeyRequest::Delete(Delete {
             issued: None,
             bucket: "default".to_owned(),
             key: Bytes::from_static(KEY),
@@ -328,11 +328,11 @@ impl Cluster {
             request: RequestId::new(u128::MAX - self.clients.calls.len() as u128),
             options: QuorumOptions::default(),
         });
-        self.ask(via, demand, Wanted::Delete { seen });
+        self.ask(via, key_request, Wanted::Delete { seen });
     }
 
     fn get(&mut self, via: usize, seen: Seen, options: QuorumOptions) {
-        let demand = Demand::Get(Get {
+        let key_request = KeyRequest::Get(Get {
             bucket: "default".to_owned(),
             key: Bytes::from_static(KEY),
             context: seen.context,
@@ -342,17 +342,17 @@ impl Cluster {
             ConflictRule::Lww => BTreeSet::new(),
             _ => self.clients.told(),
         };
-        self.ask(via, demand, Wanted::Get { must_see });
+        self.ask(via, key_request, Wanted::Get { must_see });
     }
 
-    fn ask(&mut self, via: usize, demand: Demand, wanted: Wanted) {
+    fn ask(&mut self, via: usize, key_request: KeyRequest, wanted: Wanted) {
         let line = format!("node {via}: {wanted:?}");
         let call = self.clients.ask(wanted);
         self.story.push(format!("call {call} to {line}"));
         self.vias.push(via);
         let request = ClientRequest {
             client: CallId::Client(call),
-            demand,
+            key_request,
             deadline: self.around.now.after(DEADLINE),
             repeated: false,
             forwarded_by: None,
@@ -482,7 +482,7 @@ fn target(ring: &Ring) -> Target {
 }
 
 fn ring(rule: ConflictRule) -> Ring {
-    let member = |node| Member {
+    let member = |node| LayoutMember {
         node: NodeId(node),
         client: String::new(),
         bridge: String::new(),

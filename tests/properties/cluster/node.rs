@@ -255,11 +255,11 @@ impl Node {
         item: &cartwheel::message::replica::ForwardItem,
         around: &mut Surroundings,
     ) -> Outcome {
-        let demand = cartwheel::coordination::Demand::decode(item.kind, &item.body);
+        let key_request = cartwheel::coordination::KeyRequest::decode(item.kind, &item.body);
         let remaining = std::time::Duration::from_millis(u64::from(item.remaining_ms));
         let request = ClientRequest {
             client: CallId::Forwarded(from, item.operation),
-            demand: demand.expect("nodes forward what they could read"),
+            key_request: key_request.expect("nodes forward what they could read"),
             deadline: around.now.after(remaining),
             repeated: false,
             forwarded_by: Some(from),
@@ -393,7 +393,7 @@ impl Node {
 /// Nothing moves here: one layout for ever.
 const VIEW: View = View {
     epoch: 1,
-    phase: Phase::Settled,
+    phase: Phase::Stable,
 };
 
 fn coordinator(id: NodeId, start: u32, around: &Surroundings) -> Coordinator<CallId> {

@@ -52,7 +52,7 @@ impl Replica {
             self.record.mark_repeated(request);
             return answer(seen, request, dot, stamp);
         }
-        if self.record.ghosts().contains(request) {
+        if self.record.dedup_ids().contains(request) {
             return seen.clone();
         }
         let value = Value::Live {
@@ -142,7 +142,7 @@ impl Replica {
 /// Rule 2: what the client had seen and the new dot, nothing else.
 fn answer(seen: &Seen, request: RequestId, dot: Dot, stamp: Stamp) -> Seen {
     let mut answer = seen.clone();
-    answer.context.ghosts.insert(request);
+    answer.context.dedup_ids.insert(request);
     answer.context.history.insert(dot);
     answer.context.stamp = answer.context.stamp.max(stamp);
     answer.dots.extend(BTreeSet::from([dot]));

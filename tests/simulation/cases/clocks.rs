@@ -34,7 +34,7 @@ pub fn of_a_peer_with_a_corrupt_record(seed: u64) -> Simulation {
 pub fn of_an_owner_that_has_missed_a_sibling(seed: u64) -> Simulation {
     Simulation::from_seed(seed)
         .named("clocks of an owner that has missed a sibling")
-        .configure(comparisons_alone)
+        .configure(repair_alone)
         .client("alice", |cluster| async move {
             let carts = cluster.client_of([1], 4).await.bucket();
             carts.put("cart", "milk").await?;
@@ -63,7 +63,7 @@ pub fn of_an_owner_that_has_lost_a_record(seed: u64) -> Simulation {
     Simulation::from_seed(seed)
         .named("clocks of an owner that has lost a record")
         .nodes(5)
-        .configure(|config| config.repair.compare_round_ms = 200)
+        .configure(|config| config.repair.interval_ms = 200)
         .client("alice", move |cluster| async move {
             cluster.until(secs(3)).await;
             written_and_found(cluster, key, secs(40)).await
@@ -162,7 +162,7 @@ pub fn of_an_origin_with_a_write_in_flight(seed: u64) -> Simulation {
         })
         .client("operator", |cluster| async move {
             cluster.until(millis(2_500)).await;
-            change_comparisons(&cluster, JobChange::Pause).await?;
+            change_repair(&cluster, JobChange::Pause).await?;
             cluster.until(secs(4)).await;
             let [key, _] = two_of_the_first_three(3);
             // It fails for the corrupt record, and repairs that.
@@ -173,7 +173,7 @@ pub fn of_an_origin_with_a_write_in_flight(seed: u64) -> Simulation {
                 .get(&key)
                 .r(3)
                 .await;
-            change_comparisons(&cluster, JobChange::Resume).await
+            change_repair(&cluster, JobChange::Resume).await
         })
         .at(secs(3), Fault::Stall(links(&[1], &[2, 3])))
         .at(millis(3_500), damaged)
@@ -181,7 +181,7 @@ pub fn of_an_origin_with_a_write_in_flight(seed: u64) -> Simulation {
         .at_most(secs(120))
 }
 
-async fn change_comparisons(cluster: &Cluster, change: JobChange) -> ClientResult {
+async fn change_repair(cluster: &Cluster, change: JobChange) -> ClientResult {
     let client = cluster.client_of([2], 0).await;
     client
         .unrecorded()
@@ -202,7 +202,7 @@ pub fn of_a_backup_from_before_a_forgotten_delete(seed: u64) -> Simulation {
             carts.delete("cart", put.context).await?;
             cluster.until(secs(19)).await;
             let counters = cluster.client().await.unrecorded().counters().await?;
-            assert!(counters.replicas.forgotten > 0);
+            assert!(counters.replicas.purged > 0);
             cluster.until(secs(26)).await;
             carts.get("cart").r(3).await?;
             written_and_found(cluster, "cart".to_owned(), secs(28)).await
@@ -215,22 +215,22 @@ pub fn of_a_backup_from_before_a_forgotten_delete(seed: u64) -> Simulation {
 /// Node 2 is cut off. It meets node 3 again two seconds before node 1.
 fn missed_by_node_2(seed: u64) -> Simulation {
     Simulation::from_seed(seed)
-        .configure(comparisons_alone)
+        .configure(repair_alone)
         .at(secs(2), Fault::Cut(links(&[2], &[1, 3])))
         .at(secs(4), Fault::Mend(links(&[2], &[3])))
         .at(secs(6), Fault::Mend(links(&[2], &[1])))
 }
 
 fn forgetful(config: &mut Config) {
-    config.repair.compare_round_ms = 100;
-    config.repair.write_life_ms = 3_000;
+    config.repair.interval_ms = 100;
+    config.repair.max_write_age_ms = 3_000;
 }
 
 /// The scrub, which would find a corrupt record first, pauses for minutes once it has read the first one.
-fn comparisons_alone(config: &mut Config) {
+fn repair_alone(config: &mut Config) {
     config.repair.scrub_bytes_per_second = 1;
     config.repair.hint_round_ms = 3_600_000;
-    config.repair.compare_round_ms = 200;
+    config.repair.interval_ms = 200;
 }
 
 /// Writes when node 2 is cut off, and reads long after.

@@ -127,8 +127,8 @@ pub fn that_an_owner_misses(seed: u64) -> Simulation {
     Simulation::from_seed(seed)
         .configure(|config| {
             without_repair(config);
-            config.repair.compare_round_ms = 300;
-            config.repair.write_life_ms = 1_000;
+            config.repair.interval_ms = 300;
+            config.repair.max_write_age_ms = 1_000;
         })
         .named("deletes that an owner misses")
         .client("alice", |cluster| async move {

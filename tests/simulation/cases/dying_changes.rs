@@ -87,7 +87,7 @@ async fn recover(client: &Client, dead: &[u64]) -> Result<bool, Error> {
     if client.cluster().await?.view.epoch == 2 {
         let _ = client.cancel_layout().await;
     }
-    if client.cluster().await?.view.phase != Phase::Settled {
+    if client.cluster().await?.view.phase != Phase::Stable {
         return Ok(false);
     }
     stage(client, &OLD, MemberState::Active).await?;

@@ -50,7 +50,7 @@ pub fn of_a_node_that_joins(seed: u64) -> Simulation {
             let (client, node, state) = (client.unrecorded(), NodeId(4), MemberState::Active);
             client.change_member(MemberChange { node, state }).await?;
             client.force_layout().await?;
-            for (second, phase) in [(7, Phase::Copying), (14, Phase::Settled)] {
+            for (second, phase) in [(7, Phase::Copying), (14, Phase::Stable)] {
                 cluster.until(secs(second)).await;
                 assert_eq!(client.cluster().await?.view.phase, phase);
             }

@@ -16,7 +16,7 @@ pub fn simulation(seed: u64) -> Simulation {
         .configure(|config| {
             config.ring.partitions = 1;
             config.repair.hint_bytes_max = 0;
-            config.repair.compare_round_ms = 1000;
+            config.repair.interval_ms = 1000;
             config.repair.scrub_bytes_per_second = 1;
         })
         .client("alice", move |cluster| alice(cluster, keys, step))

@@ -1,7 +1,8 @@
 //! Owners that were away get what they have missed, though nobody reads it.
 
-use super::without_comparisons;
 use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, links, millis, secs};
+
+use super::without_anti_entropy;
 
 /// The time in which an owner has everything again: two rounds, and the deliveries.
 const CONVERGES_WITHIN: u64 = 8;
@@ -11,7 +12,7 @@ pub fn of_a_cut_off_owner(seed: u64) -> Simulation {
     let away = links(&[3], &[1, 2]);
     Simulation::from_seed(seed)
         .named("hints of a cut off owner")
-        .configure(without_comparisons)
+        .configure(without_anti_entropy)
         .client("alice", alice)
         .at(secs(2), Fault::Cut(away.clone()))
         .at(secs(6), Fault::Mend(away))
@@ -22,7 +23,7 @@ pub fn of_a_cut_off_owner(seed: u64) -> Simulation {
 pub fn of_killed_coordinators(seed: u64) -> Simulation {
     Simulation::from_seed(seed)
         .named("hints of killed coordinators")
-        .configure(without_comparisons)
+        .configure(without_anti_entropy)
         .client("alice", alice)
         .at(secs(2), Fault::Kill(vec![3]))
         .at(secs(7), Fault::Kill(vec![1, 2]))
@@ -38,7 +39,7 @@ pub fn of_a_writer_that_goes_on(seed: u64) -> Simulation {
     let mut simulation = Simulation::from_seed(seed)
         .named("hints of a writer that goes on")
         .configure(|config| {
-            without_comparisons(config);
+            without_anti_entropy(config);
             config.repair.hint_round_ms = 20;
         })
         .client("alice", |cluster| async move {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
-use cartwheel::layout::{Layout, Member};
+use cartwheel::layout::{Layout, LayoutMember};
 use cartwheel::membership::{self, MemberList, MemberState};
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
@@ -23,7 +23,7 @@ pub fn of_the_first_three(nodes: u64) -> String {
 /// Keys of a bucket in so many different slices that the nodes 1, 2 and 3 own, of so many nodes. Node 4 becomes an owner
 /// of each when node 3 leaves.
 pub fn that_node_4_takes_over(nodes: u64, bucket: &Bucket, count: usize) -> Vec<String> {
-    let member = |node| Member {
+    let member = |node| LayoutMember {
         node: NodeId(node),
         client: String::new(),
         bridge: String::new(),
@@ -62,7 +62,7 @@ pub fn in_two_partitions_of_the_first_three(nodes: u64) -> [String; 2] {
 }
 
 fn two(nodes: u64, are_related: impl Fn(&SliceId, &SliceId) -> bool) -> [String; 2] {
-    let member = |node| Member {
+    let member = |node| LayoutMember {
         node: NodeId(node),
         client: String::new(),
         bridge: String::new(),

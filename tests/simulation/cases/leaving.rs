@@ -24,7 +24,7 @@ pub async fn change(
     let epoch = client.force_layout().await?.epoch;
     loop {
         let view = client.cluster().await?.view;
-        if view.epoch == epoch && view.phase == Phase::Settled {
+        if view.epoch == epoch && view.phase == Phase::Stable {
             return Ok(());
         }
         cluster.sleep(millis(500)).await;

@@ -215,7 +215,7 @@ async fn commit_without(cluster: &Cluster, client: &Client, lost: &[u64]) -> Cli
 }
 
 async fn settle(cluster: &Cluster, client: &Client, epoch: u64) -> ClientResult {
-    let phase = Phase::Settled;
+    let phase = Phase::Stable;
     while client.cluster().await?.view < (View { epoch, phase }) {
         cluster.sleep(millis(500)).await;
     }

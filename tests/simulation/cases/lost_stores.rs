@@ -13,7 +13,7 @@ pub fn that_are_empty(seed: u64) -> Simulation {
 pub fn that_are_older(seed: u64) -> Simulation {
     missed_by_node_2(seed)
         .named("an older store")
-        .configure(|config| config.repair.compare_round_ms = 100)
+        .configure(|config| config.repair.interval_ms = 100)
         .at(millis(200), Fault::CopyDisk(3))
         .at(secs(4), Fault::RollBack(3))
 }
@@ -30,7 +30,7 @@ pub fn that_were_replaced(seed: u64) -> Simulation {
 pub fn that_are_older_and_corrupt(seed: u64) -> Simulation {
     Simulation::from_seed(seed)
         .named("an older store with a corrupt record")
-        .configure(|config| config.repair.compare_round_ms = 100)
+        .configure(|config| config.repair.interval_ms = 100)
         .client("alice", |cluster| async move {
             let carts = cluster.client_of([1], 4).await.bucket();
             for (second, item) in [(1, "milk"), (3, "eggs")] {

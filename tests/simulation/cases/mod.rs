@@ -10,7 +10,6 @@ pub mod deletes;
 pub mod dying_changes;
 pub mod fallbacks;
 pub mod flood;
-pub mod forgotten;
 pub mod full_disks;
 pub mod full_trees;
 pub mod hints;
@@ -25,6 +24,7 @@ pub mod lost_majorities;
 pub mod lost_stores;
 pub mod members;
 pub mod power_cuts;
+pub mod purged;
 pub mod repeats;
 pub mod retries;
 pub mod returning_stores;
@@ -35,13 +35,13 @@ pub mod wrong_stamps;
 pub mod zones;
 
 /// Nodes don't compare their data: an owner gets what it has missed by hints, reads and writes alone.
-pub fn without_comparisons(config: &mut cartwheel::config::Config) {
-    config.repair.compare_round_ms = 3_600_000;
+pub fn without_anti_entropy(config: &mut cartwheel::config::Config) {
+    config.repair.interval_ms = 3_600_000;
 }
 
 /// Nodes neither ask for missed writes nor compare their data: an owner learns of them by reads and writes
 /// alone.
 pub fn without_repair(config: &mut cartwheel::config::Config) {
-    without_comparisons(config);
+    without_anti_entropy(config);
     config.repair.hint_round_ms = 3_600_000;
 }

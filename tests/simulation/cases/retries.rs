@@ -1,7 +1,7 @@
 //! A put that times out and is sent again to another node, and what covers it then: the first
 //! attempt stays on the disk of the node that was cut off.
 
-use cartwheel::limits::GHOSTS_MAX;
+use cartwheel::limits::DEDUP_IDS_MAX;
 use cartwheel_client::Context;
 use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, links, millis, secs};
 
@@ -35,7 +35,7 @@ pub fn of_a_value_on_a_busy_key(seed: u64) -> Simulation {
     simulation(seed, "retries on a busy key", |cluster| async move {
         let mut seen = retry(&cluster).await?;
         let carts = cluster.client_of([other(&cluster)], 0).await.bucket();
-        for number in 0..2 * GHOSTS_MAX {
+        for number in 0..2 * DEDUP_IDS_MAX {
             let put = carts.put("cart", format!("{number} eggs")).context(seen);
             seen = put.await?.context;
         }

@@ -89,6 +89,6 @@ pub fn without_their_logs(seed: u64) -> Simulation {
 
 fn frequent_repair(config: &mut Config) {
     config.ring.partitions = 4;
-    config.repair.compare_round_ms = 200;
-    config.repair.write_life_ms = 3_000;
+    config.repair.interval_ms = 200;
+    config.repair.max_write_age_ms = 3_000;
 }

@@ -78,7 +78,7 @@ async fn carts(cluster: &Cluster, w: QuorumKind, nodes: [u64; 2]) -> Result<Reco
     let client = cluster.client_of(nodes, 0).await;
     loop {
         let view = client.unrecorded().cluster().await?.view;
-        if view.epoch == 2 && view.phase == Phase::Settled {
+        if view.epoch == 2 && view.phase == Phase::Stable {
             break;
         }
         cluster.sleep(millis(100)).await;

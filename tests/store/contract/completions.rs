@@ -85,9 +85,9 @@ pub fn shards_submit_at_the_same_time<S: Subject>(subject: S) {
 
 /// All pairs of neighbours come up within nine.
 fn any_durability(number: u64) -> Durability {
-    use Durability::{Buffered, Marked, Synced};
+    use Durability::{Buffered, SyncLater, Synced};
     let cycle = [
-        Buffered, Buffered, Synced, Synced, Marked, Marked, Synced, Buffered, Marked,
+        Buffered, Buffered, Synced, Synced, SyncLater, SyncLater, Synced, Buffered, SyncLater,
     ];
     cycle[usize::try_from(number % 9).unwrap()]
 }

@@ -47,7 +47,7 @@ fn batch(number: u64) -> Batch {
 fn durability(number: u64) -> Durability {
     match number % 3 {
         0 => Durability::Buffered,
-        1 => Durability::Marked,
+        1 => Durability::SyncLater,
         _ => Durability::Synced,
     }
 }

@@ -11,7 +11,11 @@ use super::{FAMILIES, Shard, Subject, key};
 
 pub fn what_is_committed_is_readable<S: Subject>(subject: S) {
     let shard = Shard::attach(&subject, 0, 1);
-    for durability in [Durability::Buffered, Durability::Marked, Durability::Synced] {
+    for durability in [
+        Durability::Buffered,
+        Durability::SyncLater,
+        Durability::Synced,
+    ] {
         let key = format!("{durability:?}");
         shard.commit(put(Family::Objects, &key, "value"), durability);
         let read = shard.read(Family::Objects, key.as_bytes());
@@ -77,7 +81,11 @@ pub fn an_empty_value_is_a_value<S: Subject>(subject: S) {
 
 pub fn an_empty_batch_is_committed<S: Subject>(subject: S) {
     let shard = Shard::attach(&subject, 0, 1);
-    for durability in [Durability::Buffered, Durability::Marked, Durability::Synced] {
+    for durability in [
+        Durability::Buffered,
+        Durability::SyncLater,
+        Durability::Synced,
+    ] {
         shard.commit(Batch::new(), durability);
     }
 }

@@ -76,7 +76,7 @@ pub struct ClusterDescription {
     /// The nodes that the phase of the open change waits for.
     pub waits_for: Vec<NodeId>,
     /// The nodes that are no members of the newest epoch, and may have records that they have not handed on.
-    pub handing_on: Vec<NodeId>,
+    pub draining: Vec<NodeId>,
     /// Every node that it has heard of, by id.
     pub members: Vec<ClusterMember>,
 }

@@ -75,7 +75,7 @@ impl RequestError {
             Self::BadFrame { .. }
             | Self::AnswerTooLarge { .. }
             | Self::DuplicateNode { .. }
-            | Self::DeclaredLost { .. }
+            | Self::ForceRemoved { .. }
             | Self::SettingDiffers(_)
             | Self::TooManyConnections { .. }
             | Self::CallTooLarge { .. }

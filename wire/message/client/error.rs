@@ -233,7 +233,7 @@ pub enum RequestError {
     #[error(
         "{node} was declared lost, and {by} has gone on without it: it keeps its data, and never serves again; start a new node with a new id and an empty directory"
     )]
-    DeclaredLost {
+    ForceRemoved {
         /// The node.
         node: NodeId,
         /// The member that says so.

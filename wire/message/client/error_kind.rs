@@ -63,7 +63,7 @@ impl RequestError {
             Self::WrongCluster { .. }
             | Self::UnsupportedVersion { .. }
             | Self::DuplicateNode { .. }
-            | Self::DeclaredLost { .. }
+            | Self::ForceRemoved { .. }
             | Self::SettingDiffers(_)
             | Self::LayoutRefused { .. } => ErrorKind::NotAllowed,
             Self::Other { kind, .. } => *kind,

@@ -34,7 +34,7 @@ pub use founding::{Founding, FoundingDescription};
 pub use hints::{Hints, HintsDescription, HintsForOwner};
 pub use jobs::{JobChange, JobDescription, JobKind, JobState, Jobs, JobsChange, JobsDescription};
 pub use list::{List, Listed};
-pub use repair::{PeerComparisons, Repair, RepairDescription, RepairNow, SliceProof};
+pub use repair::{PeerRepair, Repair, RepairDescription, RepairNow, SliceProof};
 pub use reply::ClientReply;
 pub use status::RebuildStatus;
 pub use status::{

@@ -22,11 +22,11 @@ pub struct RepairDescription {
     /// Whether the job `repair` is paused.
     pub is_paused: bool,
     /// Whether the store is new and has no mark yet. Until then a slice may be missing again when another owner connects.
-    pub is_new: bool,
+    pub is_rebuilding: bool,
     /// Slices that a new store is still merging from the other owners: reads of them are refused.
     pub missing_slices: u64,
     /// One entry for each other member.
-    pub peers: Vec<PeerComparisons>,
+    pub peers: Vec<PeerRepair>,
     /// One entry for each slice that the node owns.
     pub slices: Vec<SliceProof>,
     /// The partitions in which the scrub has met damaged files. Their slices have no proof.
@@ -49,7 +49,7 @@ pub struct SliceProof {
 
 /// The comparisons with one peer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PeerComparisons {
+pub struct PeerRepair {
     /// The peer.
     pub peer: NodeId,
     /// Milliseconds since the start of the last one that was complete: the node has everything that the

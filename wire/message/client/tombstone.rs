@@ -37,7 +37,7 @@ pub enum TombstoneWait {
         counter: u64,
     },
     /// Attempts of writes may be in flight.
-    WriteLife {
+    GracePeriod {
         /// Milliseconds until the node goes on. A tombstone that is newer than this wait needs the next one, too.
         left_ms: u64,
     },
@@ -47,7 +47,7 @@ pub enum TombstoneWait {
         node: NodeId,
     },
     /// The next complete comparison with a peer.
-    Comparison {
+    Exchange {
         /// The peer.
         peer: NodeId,
     },

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::super::{Ballot, Promise, Proposal, Request, Step, Vote, Voters};
+use super::super::{Ballot, Promise, Proposal, ProposalStep, Request, Vote, Voters};
 use super::value::lost;
 use crate::node::NodeId;
 
@@ -203,7 +203,7 @@ impl Cluster {
         for voter in (0..3).filter(|voter| is_enough || accept.accepted_by[*voter]) {
             proposal.on_accepted(node(voter), Ok(accept.ballot));
         }
-        let Step::Chosen(value) = proposal.step() else {
+        let ProposalStep::Chosen(value) = proposal.step() else {
             return None;
         };
         let voter = &self.voters[own.place()];
@@ -255,7 +255,7 @@ impl Cluster {
     /// Sends the value once it may be accepted.
     fn send(&mut self, proposer: usize) {
         let own = &mut self.proposers[proposer];
-        if let Step::Send(Request::Accept(ballot, value), _) = own.proposal.step() {
+        if let ProposalStep::Send(Request::Accept(ballot, value), _) = own.proposal.step() {
             own.is_preparing = false;
             self.accepts.push(Accept {
                 ballot,
@@ -316,7 +316,7 @@ impl Proposer {
         let mut proposal = Proposal::begin(ballot.proposer, ballot.round, voters, own);
         assert!(matches!(
             proposal.step(),
-            Step::Send(Request::Prepare(_), _)
+            ProposalStep::Send(Request::Prepare(_), _)
         ));
         Self {
             own,
@@ -351,7 +351,7 @@ impl Proposer {
 impl Voter {
     /// Lineages: nobody turns back, and one begins with its proposer, unless this has voted again since.
     fn may_follow(&self, proposer: &Proposer, accept: &Accept, mistake: Option<Mistake>) -> bool {
-        let is_late = self.memory.is_outpaced(accept.ballot);
+        let is_late = self.memory.is_preempted(accept.ballot);
         let is_late = is_late && mistake != Some(Mistake::LateLineagesCount);
         match lost(accept.value) {
             Some(lost) => self.follows.is_none() && !is_late && lost != proposer.place(),

@@ -24,8 +24,8 @@ fn only(node: NodeId) -> Voters {
 fn preparing() -> Proposal<char> {
     let mut proposal = Proposal::begin(OWN, 2, voters(), 'a');
     let prepare = Request::Prepare(ballot(2, 1));
-    assert_eq!(proposal.step(), Step::Send(prepare, nodes()));
-    assert_eq!(proposal.step(), Step::Wait);
+    assert_eq!(proposal.step(), ProposalStep::Send(prepare, nodes()));
+    assert_eq!(proposal.step(), ProposalStep::Wait);
     proposal
 }
 
@@ -36,7 +36,7 @@ fn accepting() -> Proposal<char> {
         proposal.on_promise(NodeId(voter), promise(None));
     }
     let accept = Request::Accept(ballot(2, 1), 'a');
-    assert_eq!(proposal.step(), Step::Send(accept, nodes()));
+    assert_eq!(proposal.step(), ProposalStep::Send(accept, nodes()));
     proposal
 }
 
@@ -48,22 +48,22 @@ fn promise(accepted: Option<(Ballot, char)>) -> Result<Promise<char>, Refused> {
     Ok(Promise { ballot, accepted })
 }
 
-fn outpaced<T>(promised: Ballot) -> Result<T, Refused> {
-    Err(Refused::Outpaced { promised })
+fn preempted<T>(promised: Ballot) -> Result<T, Refused> {
+    Err(Refused::Preempted { promised })
 }
 
-fn unfit<T>(cause: &str) -> Result<T, Refused> {
+fn rejected<T>(cause: &str) -> Result<T, Refused> {
     let cause = cause.to_owned();
-    Err(Refused::Unfit { cause })
+    Err(Refused::Rejected { cause })
 }
 
 #[test]
 fn a_majority_chooses_the_value() {
     let mut proposal = accepting();
     proposal.on_accepted(NodeId(3), Ok(ballot(2, 1)));
-    assert_eq!(proposal.step(), Step::Wait);
+    assert_eq!(proposal.step(), ProposalStep::Wait);
     proposal.on_accepted(NodeId(1), Ok(ballot(2, 1)));
-    assert_eq!(proposal.step(), Step::Chosen('a'));
+    assert_eq!(proposal.step(), ProposalStep::Chosen('a'));
 }
 
 #[test]
@@ -72,12 +72,12 @@ fn a_single_voter_chooses_alone() {
     let mut proposal = Proposal::begin(OWN, 1, only(OWN), 'a');
     while chosen.is_none() {
         match proposal.step() {
-            Step::Send(Request::Prepare(ballot), _) => {
+            ProposalStep::Send(Request::Prepare(ballot), _) => {
                 let (saved, reply) = vote.promise(ballot).unwrap().saved();
                 vote = saved;
                 proposal.on_promise(OWN, Ok(reply));
             }
-            Step::Send(Request::Accept(ballot, value), _) => {
+            ProposalStep::Send(Request::Accept(ballot, value), _) => {
                 let (saved, reply) = vote.accept(ballot, value).unwrap().saved();
                 vote = saved;
                 proposal.on_accepted(OWN, Ok(reply));
@@ -85,7 +85,7 @@ fn a_single_voter_chooses_alone() {
             step => chosen = Some(step),
         }
     }
-    assert_eq!(chosen, Some(Step::Chosen('a')));
+    assert_eq!(chosen, Some(ProposalStep::Chosen('a')));
 }
 
 #[test]
@@ -94,16 +94,20 @@ fn the_newest_accepted_value_replaces_the_own_one() {
     proposal.on_promise(NodeId(1), promise(Some((ballot(1, 3), 'c'))));
     proposal.on_promise(NodeId(2), promise(Some((ballot(1, 2), 'b'))));
     let accept = Request::Accept(ballot(2, 1), 'c');
-    assert_eq!(proposal.step(), Step::Send(accept, nodes()));
+    assert_eq!(proposal.step(), ProposalStep::Send(accept, nodes()));
 }
 
 #[test]
 fn an_outpaced_proposal_names_the_next_round() {
     let mut proposal = preparing();
-    proposal.on_promise(NodeId(1), outpaced(ballot(7, 3)));
-    assert_eq!(proposal.step(), Step::Wait, "the others are a majority");
-    proposal.on_promise(NodeId(2), outpaced(ballot(4, 2)));
-    assert_eq!(proposal.step(), Step::Outpaced { round: 8 });
+    proposal.on_promise(NodeId(1), preempted(ballot(7, 3)));
+    assert_eq!(
+        proposal.step(),
+        ProposalStep::Wait,
+        "the others are a majority"
+    );
+    proposal.on_promise(NodeId(2), preempted(ballot(4, 2)));
+    assert_eq!(proposal.step(), ProposalStep::Preempted { round: 8 });
 }
 
 #[test]
@@ -112,8 +116,8 @@ fn too_few_voters_are_an_error_that_names_the_others() {
     let accept = Request::Accept(ballot(2, 1), 'a');
     proposal.on_accepted(NodeId(1), Ok(ballot(2, 1)));
     proposal.on_silence(NodeId(2), &accept);
-    proposal.on_accepted(NodeId(3), unfit("its store is new"));
-    let Step::Missing(missing) = proposal.step() else {
+    proposal.on_accepted(NodeId(3), rejected("its store is new"));
+    let ProposalStep::Missing(missing) = proposal.step() else {
         panic!("{proposal:?}");
     };
     assert_eq!((missing.required, missing.available), (2, 1));
@@ -131,14 +135,14 @@ fn a_voter_that_may_still_reply_counts_as_one_that_can_vote() {
     let prepare = Request::Prepare(proposal.ballot());
     proposal.on_silence(NodeId(2), &prepare);
     proposal.on_silence(NodeId(3), &prepare);
-    assert!(matches!(proposal.step(), Step::Missing(missing) if missing.available == 1));
+    assert!(matches!(proposal.step(), ProposalStep::Missing(missing) if missing.available == 1));
 }
 
 #[test]
 fn without_voters_nothing_is_chosen() {
     let mut proposal = Proposal::begin(OWN, 1, Voters::default(), 'a');
-    assert!(matches!(proposal.step(), Step::Send(_, voters) if voters.is_empty()));
-    assert!(matches!(proposal.step(), Step::Missing(_)));
+    assert!(matches!(proposal.step(), ProposalStep::Send(_, voters) if voters.is_empty()));
+    assert!(matches!(proposal.step(), ProposalStep::Missing(_)));
 }
 
 #[test]
@@ -147,7 +151,7 @@ fn a_voter_counts_once_and_a_stranger_never() {
     for voter in [1, 1, 9] {
         proposal.on_promise(NodeId(voter), promise(None));
     }
-    assert_eq!(proposal.step(), Step::Wait);
+    assert_eq!(proposal.step(), ProposalStep::Wait);
 }
 
 #[test]
@@ -161,9 +165,9 @@ fn late_replies_to_an_earlier_attempt_change_nothing() {
     };
     for proposal in [&mut first, &mut second] {
         proposal.on_promise(NodeId(3), Ok(promise.clone()));
-        proposal.on_promise(NodeId(3), outpaced(ballot(1, 2)));
+        proposal.on_promise(NodeId(3), preempted(ballot(1, 2)));
         proposal.on_accepted(NodeId(3), Ok(old));
-        proposal.on_accepted(NodeId(3), outpaced(ballot(1, 2)));
+        proposal.on_accepted(NodeId(3), preempted(ballot(1, 2)));
         proposal.on_silence(NodeId(3), &Request::Prepare(old));
         proposal.on_silence(NodeId(3), &Request::Accept(old, 'a'));
     }
@@ -175,7 +179,7 @@ fn late_replies_to_prepare_change_nothing() {
     let mut proposal = accepting();
     let before = proposal.clone();
     proposal.on_promise(NodeId(3), promise(Some((ballot(1, 3), 'c'))));
-    proposal.on_promise(NodeId(3), outpaced(ballot(5, 2)));
+    proposal.on_promise(NodeId(3), preempted(ballot(5, 2)));
     proposal.on_silence(NodeId(3), &Request::Prepare(ballot(2, 1)));
     assert_eq!(proposal, before);
 }
@@ -184,26 +188,30 @@ fn late_replies_to_prepare_change_nothing() {
 fn the_refusal_of_a_duplicate_does_not_undo_a_promise() {
     let mut proposal = preparing();
     proposal.on_promise(NodeId(1), promise(None));
-    proposal.on_promise(NodeId(1), outpaced(ballot(2, 1)));
+    proposal.on_promise(NodeId(1), preempted(ballot(2, 1)));
     proposal.on_promise(NodeId(2), promise(None));
     assert!(matches!(
         proposal.step(),
-        Step::Send(Request::Accept(..), _)
+        ProposalStep::Send(Request::Accept(..), _)
     ));
 }
 
 fn forgetful() -> Result<Promise<char>, Refused> {
-    Err(Refused::Forgetful)
+    Err(Refused::VoteLost)
 }
 
 #[test]
 fn all_have_to_agree_once_a_majority_may_have_lost_its_votes() {
     let mut proposal = preparing();
     proposal.on_promise(NodeId(2), forgetful());
-    assert_eq!(proposal.step(), Step::Wait, "the others are a majority");
+    assert_eq!(
+        proposal.step(),
+        ProposalStep::Wait,
+        "the others are a majority"
+    );
     proposal.on_promise(NodeId(3), forgetful());
     let round = Ballot::FIRST_ROUND_OF_ALL;
-    assert_eq!(proposal.step(), Step::Outpaced { round });
+    assert_eq!(proposal.step(), ProposalStep::Preempted { round });
 
     let mut proposal = Proposal::begin(OWN, round, voters(), 'a');
     let ballot = proposal.ballot();
@@ -211,17 +219,17 @@ fn all_have_to_agree_once_a_majority_may_have_lost_its_votes() {
         let accepted = Vec::new();
         Ok(Promise { ballot, accepted })
     };
-    assert!(matches!(proposal.step(), Step::Send(..)));
+    assert!(matches!(proposal.step(), ProposalStep::Send(..)));
     proposal.on_promise(NodeId(1), promise());
     proposal.on_promise(NodeId(2), promise());
-    assert_eq!(proposal.step(), Step::Wait, "3 may know of a value");
+    assert_eq!(proposal.step(), ProposalStep::Wait, "3 may know of a value");
     let mut without = proposal.clone();
     without.on_silence(NodeId(3), &Request::Prepare(ballot));
-    assert!(matches!(without.step(), Step::Missing(missing) if missing.required == 3));
+    assert!(matches!(without.step(), ProposalStep::Missing(missing) if missing.required == 3));
     proposal.on_promise(NodeId(3), promise());
     assert!(matches!(
         proposal.step(),
-        Step::Send(Request::Accept(..), _)
+        ProposalStep::Send(Request::Accept(..), _)
     ));
 }
 
@@ -234,13 +242,16 @@ fn a_lost_voter_holds_up_no_majority_that_remains() {
         Proposal::begin(OWN, round, voters, 'a')
     };
     let mut proposal = begin(&[3], 1);
-    assert!(matches!(proposal.step(), Step::Send(_, asked) if asked == [1, 2].map(NodeId)));
+    assert!(matches!(proposal.step(), ProposalStep::Send(_, asked) if asked == [1, 2].map(NodeId)));
     proposal.on_promise(NodeId(2), forgetful());
-    assert_eq!(proposal.step(), Step::Outpaced { round });
+    assert_eq!(proposal.step(), ProposalStep::Preempted { round });
     let mut proposal = begin(&[3], round);
-    assert!(matches!(proposal.step(), Step::Send(_, asked) if asked == [1, 2].map(NodeId)));
-    assert_eq!(proposal.step(), Step::Wait);
+    assert!(matches!(proposal.step(), ProposalStep::Send(_, asked) if asked == [1, 2].map(NodeId)));
+    assert_eq!(proposal.step(), ProposalStep::Wait);
     let mut proposal = begin(&[2, 3], round);
-    assert!(matches!(proposal.step(), Step::Send(..)));
-    assert!(matches!(proposal.step(), Step::Missing(_)), "one of three");
+    assert!(matches!(proposal.step(), ProposalStep::Send(..)));
+    assert!(
+        matches!(proposal.step(), ProposalStep::Missing(_)),
+        "one of three"
+    );
 }

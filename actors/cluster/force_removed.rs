@@ -15,7 +15,7 @@ use cartwheel::store::{ReplicaStore, StoreError};
 
 use super::members::Members;
 use super::ring::{RingActor, Saved};
-use crate::bridge::OnDeclaredLost;
+use crate::bridge::OnForceRemoved;
 use crate::runtime::{Snapshot, StoreRebuild, read_metadata};
 
 /// Its key in the family of node metadata.
@@ -23,7 +23,7 @@ const KEY: &[u8] = b"declared-lost";
 
 /// Ends the node once a peer refuses it as lost.
 #[derive(Clone)]
-pub struct DeclaredLost {
+pub struct ForceRemoved {
     /// The ring.
     pub ring: Snapshot<Ring>,
     /// The members.
@@ -36,11 +36,11 @@ pub struct DeclaredLost {
     pub fatal: Arc<dyn Fn(&str) + Send + Sync>,
 }
 
-impl DeclaredLost {
+impl ForceRemoved {
     /// For links that a peer has refused.
-    pub fn on_refusal(self) -> OnDeclaredLost {
+    pub fn on_refusal(self) -> OnForceRemoved {
         Arc::new(move |peer, refusal| {
-            if let RequestError::DeclaredLost { lineage, .. } = refusal {
+            if let RequestError::ForceRemoved { lineage, .. } = refusal {
                 let (own, lineage, reason) = (self.clone(), lineage.clone(), refusal.to_string());
                 actix_rt::spawn(async move { own.end_node(peer, &lineage, reason).await });
             }
@@ -56,7 +56,7 @@ impl DeclaredLost {
         }
         // A node that has lost its disk may have followed another lineage before: it ends, too, since clients may not
         // write to it now, but it may start again where only nodes of that lineage reach it.
-        if !self.rebuild.is_new() {
+        if !self.rebuild.is_rebuilding() {
             let saved = self.ring_actor.send(SaveReason(reason.clone())).await;
             let saved = saved.map_err(|error| error.to_string());
             if let Err(error) = saved.and_then(|saved| saved.map_err(|error| error.to_string())) {

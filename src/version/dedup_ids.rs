@@ -9,17 +9,17 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::retried::Retried;
 use super::{Dot, RequestId};
 use crate::failpoints::{self, PlantedBug};
-use crate::limits::GHOSTS_MAX;
+use crate::limits::DEDUP_IDS_MAX;
 
 /// 64-bit hash of a request id: enough, since ids are compared within one key.
 type ShortId = u64;
 
 const SHORT_ID_LEN: usize = size_of::<ShortId>();
 
-/// The last [`GHOSTS_MAX`] ids, the oldest first; and apart from these, the ids of writes that were retried.
+/// The last [`DEDUP_IDS_MAX`] ids, the oldest first; and apart from these, the ids of writes that were retried.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Ghosts {
-    ids: [ShortId; GHOSTS_MAX],
+pub struct DedupIds {
+    ids: [ShortId; DEDUP_IDS_MAX],
     len: usize,
     retried: Retried,
 }
@@ -30,17 +30,21 @@ pub struct EndedWrites(Vec<ShortId>);
 
 impl EndedWrites {
     /// Adds the writes of ghosts.
-    pub fn add(&mut self, ghosts: &Ghosts) {
-        self.0.extend(ghosts.ids());
+    pub fn add(&mut self, dedup_ids: &DedupIds) {
+        self.0.extend(dedup_ids.ids());
     }
 
-    pub(super) fn new(ghosts: &Ghosts, live: impl Iterator<Item = RequestId>) -> Self {
-        let ids = ghosts.ids().iter().copied().chain(ghosts.retried.ids());
+    pub(super) fn new(dedup_ids: &DedupIds, live: impl Iterator<Item = RequestId>) -> Self {
+        let ids = dedup_ids
+            .ids()
+            .iter()
+            .copied()
+            .chain(dedup_ids.retried.ids());
         Self(ids.chain(live.map(short)).collect())
     }
 }
 
-impl Ghosts {
+impl DedupIds {
     /// Whether the write is a ghost.
     pub fn contains(&self, request: RequestId) -> bool {
         let id = short(request);
@@ -64,7 +68,7 @@ impl Ghosts {
 
     /// Keeps the id of a retried write, which has an attempt with this dot, whatever is added later.
     pub fn pin(&mut self, request: RequestId, dot: Dot) {
-        if !failpoints::is_planted(PlantedBug::EvictRetriedGhosts) {
+        if !failpoints::is_planted(PlantedBug::EvictRetriedDedupIds) {
             self.retried.insert(short(request), dot);
         }
     }
@@ -167,15 +171,15 @@ impl Ghosts {
 
     fn from_ids(bytes: &[u8]) -> Option<Self> {
         let (ids, rest) = bytes.as_chunks::<SHORT_ID_LEN>();
-        if !rest.is_empty() || ids.len() > GHOSTS_MAX {
+        if !rest.is_empty() || ids.len() > DEDUP_IDS_MAX {
             return None;
         }
-        let mut ghosts = Self::default();
-        for (own, id) in ghosts.ids.iter_mut().zip(ids) {
+        let mut dedup_ids = Self::default();
+        for (own, id) in dedup_ids.ids.iter_mut().zip(ids) {
             *own = ShortId::from_be_bytes(*id);
         }
-        ghosts.len = ids.len();
-        Some(ghosts)
+        dedup_ids.len = ids.len();
+        Some(dedup_ids)
     }
 
     fn ids(&self) -> &[ShortId] {
@@ -186,7 +190,7 @@ impl Ghosts {
         if self.ids().contains(&id) {
             return 0;
         }
-        let full = self.len == GHOSTS_MAX;
+        let full = self.len == DEDUP_IDS_MAX;
         if full {
             self.ids.rotate_left(1);
             self.len -= 1;
@@ -211,18 +215,18 @@ mod tests {
         RequestId::new(u128::from(number))
     }
 
-    fn ghosts(numbers: impl IntoIterator<Item = u64>) -> Ghosts {
-        let mut ghosts = Ghosts::default();
+    fn dedup_ids(numbers: impl IntoIterator<Item = u64>) -> DedupIds {
+        let mut dedup_ids = DedupIds::default();
         for number in numbers {
-            ghosts.insert(id(number));
+            dedup_ids.insert(id(number));
         }
-        ghosts
+        dedup_ids
     }
 
     #[test]
     fn the_oldest_ghost_is_dropped_and_counted() {
-        let max = GHOSTS_MAX as u64;
-        let mut full = ghosts(0..max);
+        let max = DEDUP_IDS_MAX as u64;
+        let mut full = dedup_ids(0..max);
         assert_eq!(full.insert(id(0)), 0, "it is there already");
         assert_eq!(full.insert(id(max)), 1);
         assert!(!full.contains(id(0)));
@@ -231,42 +235,42 @@ mod tests {
 
     #[test]
     fn joining_keeps_the_newest() {
-        let mut one = ghosts([1, 2, 3, 4]);
-        assert_eq!(one.join(&ghosts([3, 5, 6, 7, 8, 9])), 1);
-        assert_eq!(one, ghosts(2..=9));
+        let mut one = dedup_ids([1, 2, 3, 4]);
+        assert_eq!(one.join(&dedup_ids([3, 5, 6, 7, 8, 9])), 1);
+        assert_eq!(one, dedup_ids(2..=9));
     }
 
     #[test]
     fn joining_an_older_set_drops_none_of_the_newest() {
-        let mut record = ghosts(2..10);
-        assert_eq!(record.join_older(&ghosts(0..8)), 2);
-        assert_eq!(record, ghosts(2..10));
-        let mut record = ghosts(2..10);
-        assert_eq!(record.join(&ghosts(0..8)), 2);
+        let mut record = dedup_ids(2..10);
+        assert_eq!(record.join_older(&dedup_ids(0..8)), 2);
+        assert_eq!(record, dedup_ids(2..10));
+        let mut record = dedup_ids(2..10);
+        assert_eq!(record.join(&dedup_ids(0..8)), 2);
         assert!([8, 9].into_iter().all(|number| record.contains(id(number))));
     }
 
     #[test]
     fn ids_survive_encoding() {
-        let some = ghosts([3, 1, 2]);
-        assert_eq!(Ghosts::from_bytes(&some.to_bytes()), Some(some));
-        assert_eq!(Ghosts::from_bytes(&[0; 9]), None);
-        let too_many = vec![1; (GHOSTS_MAX + 1) * SHORT_ID_LEN];
-        assert_eq!(Ghosts::from_bytes(&too_many), None);
+        let some = dedup_ids([3, 1, 2]);
+        assert_eq!(DedupIds::from_bytes(&some.to_bytes()), Some(some));
+        assert_eq!(DedupIds::from_bytes(&[0; 9]), None);
+        let too_many = vec![1; (DEDUP_IDS_MAX + 1) * SHORT_ID_LEN];
+        assert_eq!(DedupIds::from_bytes(&too_many), None);
     }
 
     #[test]
     fn a_pinned_id_outlasts_later_writes_until_its_attempts_have_ended() {
         let origin = crate::version::Origin(1);
-        let (mut retried, dot) = (ghosts([0]), Dot { origin, counter: 5 });
+        let (mut retried, dot) = (dedup_ids([0]), Dot { origin, counter: 5 });
         retried.pin(id(0), dot);
-        let mut later = ghosts(1..100);
+        let mut later = dedup_ids(1..100);
         later.join_older(&retried);
         assert!(later.contains(id(0)) && !later.without(id(0)).contains(id(0)));
-        assert_eq!(Ghosts::from_bytes(&later.to_bytes()), Some(later.clone()));
+        assert_eq!(DedupIds::from_bytes(&later.to_bytes()), Some(later.clone()));
         later.unpin(|ended| ended != dot);
         assert!(later.contains(id(0)));
         later.unpin(|ended| ended == dot);
-        assert_eq!(later, ghosts(1..100));
+        assert_eq!(later, dedup_ids(1..100));
     }
 }

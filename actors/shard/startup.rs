@@ -7,7 +7,7 @@ use cartwheel::store::{Completion, Range, Ticket};
 use super::replica::Requester;
 
 /// A start in progress.
-pub struct Opening {
+pub struct ReplicaStartup {
     pub is_restart: bool,
     /// The batch behind those of earlier incarnations; nothing once it is written.
     pub drained: Option<Ticket>,
@@ -18,7 +18,7 @@ pub struct Opening {
     pub waiting: Vec<Command<Requester>>,
 }
 
-impl Opening {
+impl ReplicaStartup {
     /// Takes a completion. Returns the trees once they are loaded.
     pub fn complete(&mut self, completion: Completion) -> Option<Forest> {
         match completion {

@@ -22,7 +22,7 @@ use crate::trace::Trace;
 pub(super) const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 /// Carries out faults.
-pub struct Saboteur {
+pub struct FaultInjector {
     pub disks: Vec<Rc<Disk>>,
     pub habitats: Vec<Habitat>,
     pub twins: Vec<Twin>,
@@ -47,7 +47,7 @@ pub struct Saboteur {
     pub progress: Rc<Progress>,
 }
 
-impl Saboteur {
+impl FaultInjector {
     /// Does what is due.
     pub fn act(&mut self, sim: &mut Sim<'_>) {
         let now = sim.elapsed();

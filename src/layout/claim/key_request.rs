@@ -25,7 +25,7 @@ pub struct Candidate {
 
 /// The input of [`claim`](super::claim).
 #[derive(Clone, Copy, Debug)]
-pub struct Demand<'a> {
+pub struct KeyRequest<'a> {
     /// How many partitions there are.
     pub partitions: usize,
     /// How many owners each gets: the largest n of all buckets.
@@ -81,22 +81,22 @@ pub enum ClaimError {
 }
 
 /// Refuses what has no solution.
-pub fn check(demand: &Demand<'_>) -> Result<(), ClaimError> {
-    let (partitions, depth) = (demand.partitions, demand.depth);
+pub fn check(key_request: &KeyRequest<'_>) -> Result<(), ClaimError> {
+    let (partitions, depth) = (key_request.partitions, key_request.depth);
     if !(1..=PARTITIONS_MAX).contains(&partitions) {
         return Err(ClaimError::Partitions { partitions });
     }
     if !(1..=usize::from(N_MAX)).contains(&depth) {
         return Err(ClaimError::Depth { depth });
     }
-    let current = demand.current.len();
+    let current = key_request.current.len();
     if current != 0 && current != partitions {
         return Err(ClaimError::PartitionsDiffer {
             current,
             partitions,
         });
     }
-    check_candidates(demand.candidates)
+    check_candidates(key_request.candidates)
 }
 
 fn check_candidates(all: &[Candidate]) -> Result<(), ClaimError> {

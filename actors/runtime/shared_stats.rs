@@ -1,14 +1,14 @@
-//! Figures that actors change in place and every thread reads.
+//! Values that actors change in place and every thread reads.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// A value under a lock that nobody holds for longer than a copy takes, so that readers never wait for an
 /// actor. A change allocates nothing, unlike that of a [`Snapshot`](super::Snapshot).
 #[derive(Debug, Default)]
-pub struct Board<T>(Mutex<T>);
+pub struct Locked<T>(Mutex<T>);
 
-impl<T> Board<T> {
-    /// A board with a first value.
+impl<T> Locked<T> {
+    /// A lock with a first value.
     pub fn new(value: T) -> Self {
         Self(Mutex::new(value))
     }
@@ -18,3 +18,6 @@ impl<T> Board<T> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
+
+/// Statistics, which decide nothing.
+pub type SharedStats<T> = Locked<T>;

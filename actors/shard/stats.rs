@@ -10,7 +10,7 @@ use cartwheel::version::Origin;
 /// What the actors of a shard have reported last: the coordinator at each sweep, the replica at the end of
 /// each burst.
 #[derive(Clone, Debug, Default)]
-pub struct ShardFigures {
+pub struct ShardStats {
     /// The time of the coordinator's report.
     pub reported: Moment,
     /// What the coordinator has counted.
@@ -27,7 +27,7 @@ pub struct ShardFigures {
     pub origin: Option<Origin>,
 }
 
-impl ShardFigures {
+impl ShardStats {
     /// Takes the figures of the coordinator.
     pub fn report_coordinator<C>(&mut self, machine: &Coordinator<C>, now: Moment) {
         self.reported = now;

@@ -1,26 +1,27 @@
 //! The records of deleted keys: they go once no node needs them, and not before.
 
-use crate::cases::keys::of_the_first_three;
 use cartwheel::config::Config;
 use cartwheel_simulation::{ClientResult, Cluster, Fault, Report, Simulation, links, secs};
+
+use crate::cases::keys::of_the_first_three;
 
 const CARTS: u64 = 20;
 
 const NODES: u64 = 4;
 
 fn forgetful(config: &mut Config) {
-    config.repair.compare_round_ms = 300;
-    config.repair.write_life_ms = 3_000;
+    config.repair.interval_ms = 300;
+    config.repair.max_write_age_ms = 3_000;
 }
 
 /// The records of deleted keys that all nodes have forgotten.
-async fn forgotten(cluster: &Cluster) -> Result<u64, cartwheel_client::Error> {
-    let mut forgotten = 0;
+async fn purged(cluster: &Cluster) -> Result<u64, cartwheel_client::Error> {
+    let mut purged = 0;
     for node in 1..=cluster.nodes() {
         let client = cluster.client_of([node], 0).await;
-        forgotten += client.unrecorded().counters().await?.replicas.forgotten;
+        purged += client.unrecorded().counters().await?.replicas.purged;
     }
-    Ok(forgotten)
+    Ok(purged)
 }
 
 /// Deletes carts, waits, and reads them with the context of the delete.
@@ -39,9 +40,9 @@ async fn shop(cluster: Cluster, expected: u64) -> ClientResult {
             cluster.fail(format!("{key} is back"));
         }
     }
-    let forgotten = forgotten(&cluster).await?;
-    if forgotten != expected {
-        cluster.fail(format!("{forgotten} of {expected} records were forgotten"));
+    let purged = purged(&cluster).await?;
+    if purged != expected {
+        cluster.fail(format!("{purged} of {expected} records were forgotten"));
     }
     Ok(())
 }
@@ -83,7 +84,7 @@ async fn delete_and_wait(cluster: Cluster, coordinators: &'static [u64]) -> Clie
     let put = carts.put(&key, "milk").await?;
     carts.delete(&key, put.context).await?;
     cluster.until(secs(60)).await;
-    match forgotten(&cluster).await? {
+    match purged(&cluster).await? {
         3 => Ok(()),
         other => Err(format!("{other} of 3 records were forgotten").into()),
     }
@@ -123,7 +124,7 @@ fn a_record_that_was_on_its_way_for_too_long_is_delivered_again() {
         .named("records on their way")
         .configure(|config| {
             forgetful(config);
-            config.repair.compare_round_ms = 3_600_000;
+            config.repair.interval_ms = 3_600_000;
         })
         .client("alice", |cluster| async move {
             let carts = cluster.client_of([1], 0).await.bucket();

@@ -35,8 +35,8 @@ const STEPS_MAX: u64 = 5;
 const STEPS_TAKE_MAX: Duration = Duration::from_millis(400);
 
 /// Makes actors of a life of a node panic, and counts whether as many start again.
-pub(super) async fn haunt(node: &Node, life: &str, around: &Habitat) -> turmoil::Result {
-    let mut haunting = Haunting {
+pub(super) async fn inject_panics(node: &Node, life: &str, around: &Habitat) -> turmoil::Result {
+    let mut panic_injection = PanicInjection {
         dice: Dice::new(around.seed, &format!("{life} panics")),
         node,
         life,
@@ -47,25 +47,25 @@ pub(super) async fn haunt(node: &Node, life: &str, around: &Habitat) -> turmoil:
     let mut again = true;
     loop {
         // Twice in a row and no more, so that work gets done in between.
-        again = !again && haunting.dice.one_in(PANICS_PER_HASTE);
+        again = !again && panic_injection.dice.one_in(PANICS_PER_HASTE);
         let (least, most) = match again {
             true => PANIC_AGAIN_MS,
             false => PANIC_EVERY_MS,
         };
-        let pause = haunting.dice.between(least, most);
+        let pause = panic_injection.dice.between(least, most);
         tokio::time::sleep(Duration::from_millis(pause)).await;
         if now() < around.panics_until {
             if !again || node.supervision.failpoints().has_ended(victim) {
-                victim = haunting.choose()?;
+                victim = panic_injection.choose()?;
             }
-            haunting.strike(victim).await;
+            panic_injection.strike(victim).await;
         }
-        haunting.compare();
+        panic_injection.compare();
     }
 }
 
 /// The panics of a life of a node.
-struct Haunting<'a> {
+struct PanicInjection<'a> {
     dice: Dice,
     node: &'a Node,
     life: &'a str,
@@ -74,7 +74,7 @@ struct Haunting<'a> {
     planned: u64,
 }
 
-impl Haunting<'_> {
+impl PanicInjection<'_> {
     /// The place of an actor.
     fn choose(&mut self) -> turmoil::Result<usize> {
         let actors = self.node.supervision.failpoints().actors();

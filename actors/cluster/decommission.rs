@@ -19,7 +19,7 @@ const CHECK_EVERY: Duration = Duration::from_secs(1);
 const CHECKS: u32 = 10;
 
 /// Watches for the end of this node's membership.
-pub struct Departure {
+pub struct Decommission {
     /// This node.
     pub node: NodeId,
     /// The ring.
@@ -30,7 +30,7 @@ pub struct Departure {
     pub peers: Peers,
 }
 
-impl Departure {
+impl Decommission {
     /// Waits until the cluster needs this node no more.
     pub async fn wait(&self) {
         let mut passed = 0;

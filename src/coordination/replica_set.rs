@@ -12,7 +12,7 @@ use crate::ring::Target;
 /// layout meanwhile. A place is an index into the preference list. Behind the owners are the fallbacks;
 /// each counts for the owner that it stands in for.
 #[derive(Clone, Debug)]
-pub(super) struct Seats {
+pub(super) struct ReplicaSet {
     nodes: PreferenceList,
     owners: Places,
     /// The owners that reads ask.
@@ -25,7 +25,7 @@ pub(super) struct Seats {
     fallbacks: Vec<(u8, u8)>,
 }
 
-impl Seats {
+impl ReplicaSet {
     /// The nodes for a key.
     pub(super) fn of(target: &Target) -> Self {
         let first = |nodes: &[NodeId]| Places::first(u8::try_from(nodes.len()).unwrap_or(u8::MAX));
