@@ -376,7 +376,9 @@ mod tests {
         errors.extend(contexts().into_iter().map(RequestError::BadContext));
         errors.extend(cursors().into_iter().map(RequestError::BadCursor));
         errors.extend(settings().into_iter().map(RequestError::SettingDiffers));
-        assert_all_shown(&errors);
+        assert_all_shown(&Vec::from_iter(
+            errors.into_iter().map(super::super::ErrorDetail),
+        ));
         assert_all_shown(&contexts());
         assert_all_shown(&cursors());
         assert_all_shown(&settings());

@@ -108,3 +108,14 @@ where
         is_the_same: Box::new(move |bytes| Ok(message::decode::<T>(Kind(0), bytes)? == value)),
     }
 }
+
+/// The last part of an error: its variant.
+#[derive(serde::Deserialize)]
+#[serde(transparent)]
+pub struct ErrorDetail(#[serde(with = "RequestError")] pub RequestError);
+
+impl std::fmt::Debug for ErrorDetail {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.0.fmt(out)
+    }
+}

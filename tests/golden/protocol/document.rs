@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-/// docs/PROTOCOL.md.
+const PAGES: [&str; 2] = ["PROTOCOL.md", "ADMIN_PROTOCOL.md"];
+
+/// Both pages, as one text.
 pub struct Document(String);
 
 /// The cells of one table, without its head.
@@ -12,8 +14,13 @@ pub type Rows = Vec<Vec<String>>;
 
 impl Document {
     pub fn read() -> Self {
-        let tests = Path::new(env!("CARGO_MANIFEST_DIR"));
-        let path = tests.join("../docs/PROTOCOL.md");
+        Self(PAGES.map(|page| Self::page(page).0).concat())
+    }
+
+    fn page(name: &str) -> Self {
+        let path = Path::new(env!("CARGO_MANIFEST_DIR"))
+            .join("../docs")
+            .join(name);
         let text = fs::read_to_string(&path);
         Self(text.unwrap_or_else(|error| panic!("{}: {error}", path.display())))
     }
@@ -104,8 +111,11 @@ fn anchor(heading: &str) -> String {
 }
 
 #[test]
-fn every_link_within_the_page_leads_somewhere() {
-    let document = Document::read();
+fn every_link_within_a_page_leads_somewhere() {
+    PAGES.map(Document::page).iter().for_each(check_links);
+}
+
+fn check_links(document: &Document) {
     let headings = document.sections();
     let anchors: Vec<String> = headings
         .iter()

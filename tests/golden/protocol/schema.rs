@@ -10,6 +10,8 @@ use super::document::{Document, table};
 pub struct Schema {
     pub structs: BTreeMap<String, Vec<Field>>,
     pub enums: BTreeMap<String, Vec<Variant>>,
+    /// Whether structs are maps, and not arrays.
+    pub has_names: bool,
 }
 
 /// One row of a struct's table.
@@ -38,7 +40,11 @@ impl Schema {
             };
             assert!(!twice, "{name} is described twice");
         }
-        Self { structs, enums }
+        Self {
+            structs,
+            enums,
+            has_names: false,
+        }
     }
 
     /// Whether the value is of this type, as the page writes types.
@@ -58,7 +64,7 @@ impl Schema {
             return items.iter().try_for_each(|item| self.check(item, of));
         }
         if let Some(list) = of.strip_prefix('[').and_then(|of| of.strip_suffix(']')) {
-            return self.check_list(value, split(list));
+            return self.check_fields(value, &fields_of(list));
         }
         let of_range = |most: u64| value.as_u64().is_some_and(|number| number <= most);
         let right = match of {
@@ -75,6 +81,26 @@ impl Schema {
             name => return self.check_named(value, name),
         };
         if right { Ok(()) } else { wrong() }
+    }
+
+    /// Fields without names are a tuple, which is always an array.
+    fn check_fields(&self, value: &Value, fields: &[Field]) -> Result<(), String> {
+        let types = fields.iter().map(|field| &*field.of);
+        if !self.has_names || fields.iter().all(|field| field.name.is_empty()) {
+            return self.check_list(value, types);
+        }
+        let entries = value
+            .as_map()
+            .ok_or_else(|| format!("{value} is not a map"))?;
+        let (names, values): (Vec<_>, Vec<_>) = entries.iter().cloned().unzip();
+        if !names
+            .iter()
+            .map(Value::as_str)
+            .eq(fields.iter().map(|field| Some(&*field.name)))
+        {
+            return Err(format!("{value} does not have the fields {fields:?}"));
+        }
+        self.check_list(&values.into(), types)
     }
 
     fn check_list<'a>(
@@ -102,9 +128,25 @@ impl Schema {
             }
         };
         if let Some(fields) = self.structs.get(&name) {
-            let types: Vec<String> = fields.iter().map(|field| filled(&field.of)).collect();
-            return self.check_list(value, types.iter().map(String::as_str));
+            let filled = fields.iter().map(|field| Field {
+                name: field.name.clone(),
+                of: filled(&field.of),
+            });
+            let fields: Vec<_> = filled.collect();
+            if self.has_names && fields.is_empty() {
+                return (*value == Value::Map(Vec::new()))
+                    .then_some(())
+                    .ok_or(format!("{value} is not the empty map"));
+            }
+            return self.check_fields(value, &fields);
         }
+        let value = match (&*name, value.as_array().map(Vec::as_slice)) {
+            ("RequestError", Some([kind, Value::String(_), detail])) => {
+                self.check(kind, "ErrorKind").map(|()| detail)?
+            }
+            ("RequestError", _) => return Err(format!("{value} is not kind, message and detail")),
+            _ => value,
+        };
         let variants = self.enums.get(&name);
         let variants = variants.ok_or_else(|| format!("{name} is not described"))?;
         let (variant, payload) = written_variant(value)?;
@@ -151,10 +193,15 @@ fn generic(name: &str) -> (String, &str) {
 }
 
 /// The types of a list, with or without names before them.
-pub fn split(list: &str) -> Vec<&str> {
-    let parts = list.split(", ");
+fn fields_of(list: &str) -> Vec<Field> {
+    let parts = list
+        .split(", ")
+        .map(|part| part.split_once(": ").unwrap_or(("", part)));
     parts
-        .map(|part| part.split_once(": ").map_or(part, |(_, of)| of))
+        .map(|(name, of)| Field {
+            name: name.to_owned(),
+            of: of.to_owned(),
+        })
         .collect()
 }
 

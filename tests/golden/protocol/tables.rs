@@ -53,9 +53,12 @@ fn errors_may_be_retried_and_leave_doubts_as_the_code_says() {
         let error: RequestError = decode(Kind(0), &example.bytes).expect("an error");
         let row = rows.iter().find(|row| row[0] == example.label);
         let row = row.unwrap_or_else(|| panic!("{} is not described", example.label));
-        let (retry, open) = (error.is_worth_a_retry(), error.leaves_the_outcome_open());
-        let expected = [yes_or_no(retry), yes_or_no(open)];
-        assert_eq!(row[2..4], expected, "{}: retry, open", example.label);
+        let kind = match error {
+            RequestError::Other { .. } => "any".to_owned(),
+            _ => format!("{:?}", error.kind()),
+        };
+        let expected = [&kind, yes_or_no(error.is_worth_a_retry())];
+        assert_eq!(row[2..4], expected, "{}: kind, retry", example.label);
         assert!(!row[4].is_empty(), "{}: what to do", example.label);
     }
 }
@@ -82,7 +85,7 @@ fn requests_end_with_the_errors_that_the_page_lists() {
 }
 
 /// The errors that any request can end with: the page names them above the table.
-const EVERYWHERE: [&str; 2] = ["UnknownKind", "Malformed"];
+const EVERYWHERE: [&str; 3] = ["UnknownKind", "Malformed", "Other"];
 
 macro_rules! limits {
     ($($name:ident),* $(,)?) => {

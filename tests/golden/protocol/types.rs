@@ -32,7 +32,7 @@ use cartwheel::version::{Attributes, ConflictRule, ContextError, Dot, Issued};
 use super::document::Document;
 use super::schema::{Schema, Variant};
 use super::serde_names::{Shape, shape_of, shape_of_variant};
-use crate::examples::{self, Example, Part};
+use crate::examples::{self, ErrorDetail, Example, Part};
 
 /// From here on kinds are for nodes, and the page does not describe them.
 pub const FIRST_OF_NODES: Kind = Kind(64);
@@ -107,6 +107,7 @@ fn structs() -> Vec<(&'static str, Shape)> {
         JobsChange,
         JobsDescription,
         RebuildStatus,
+        VersionRange,
         View,
         Welcome
     ];
@@ -152,7 +153,7 @@ fn enums() -> Vec<(&'static str, Shape, VariantShape)> {
         MemberState,
         PeerState,
         PlanWarning,
-        RequestError,
+        ErrorKind,
         SettingConflict,
         PeerKind,
         StagedChange,
@@ -162,6 +163,11 @@ fn enums() -> Vec<(&'static str, Shape, VariantShape)> {
         JobKind,
         JobState
     ];
+    shapes.push((
+        "RequestError",
+        shape_of::<ErrorDetail>(),
+        shape_of_variant::<ErrorDetail>,
+    ));
     type Either = Result<Got, RequestError>;
     shapes.push((
         "Result<T>",
@@ -218,13 +224,14 @@ fn payload_shape(variant: &Variant) -> Shape {
 /// What a client's decoder, written from the page, would be given.
 #[test]
 fn every_body_is_as_the_page_says() {
-    let schema = Schema::read(&Document::read());
+    let mut schema = Schema::read(&Document::read());
     let examples = examples::all();
     let meets = |example: &&Example| example.kind < FIRST_OF_NODES;
     for example in examples.iter().filter(meets) {
         let mut body = &example.bytes[..];
         let value = rmpv::decode::read_value(&mut body).expect("MessagePack");
         assert!(body.is_empty(), "{}: bytes follow", example.label);
+        schema.has_names = example.kind.has_named_fields();
         let of = written_type(example);
         if let Err(wrong) = schema.check(&value, &of) {
             panic!("{of}, {}: {wrong}", example.label);
