@@ -10,7 +10,6 @@ pub enum FailureKind {
 }
 
 impl FailureKind {
-    /// The exit code.
     pub fn code(self) -> u8 {
         match self {
             Self::NotFound => 1,

@@ -27,7 +27,6 @@ use crate::{OpenError, commit_number, log_check, tuning};
 /// The most bytes that RocksDB adds to a change in a batch, the batch's header included.
 const ENTRY_OVERHEAD: usize = 24;
 
-/// An open database.
 pub(crate) struct Engine {
     db: DB,
     from_memory: ReadOptions,

@@ -15,42 +15,29 @@ use rocksdb::ErrorKind;
 pub enum OpenError {
     /// The process has loaded another version of RocksDB than it was built for.
     #[error("this program has loaded {found}, but needs RocksDB {needed}")]
-    WrongLibrary {
-        /// The loaded library.
-        found: String,
-        /// The pinned version.
-        needed: &'static str,
-    },
+    WrongLibrary { found: String, needed: &'static str },
     /// The store is already open, in this process or another.
     #[error("{} is already open: only one process can use it", path.display())]
-    AlreadyOpen {
-        /// The store's directory.
-        path: PathBuf,
-    },
+    AlreadyOpen { path: PathBuf },
     /// It holds another node's data.
     #[error("{} belongs to {found}, not to {wanted}", path.display())]
     BelongsToAnotherNode {
-        /// The store's directory.
         path: PathBuf,
         /// The owner in the store.
         found: NodeId,
-        /// The requested owner.
         wanted: NodeId,
     },
     /// It holds another cluster's data.
     #[error("{} belongs to cluster {found}, not to {wanted}", path.display())]
     BelongsToAnotherCluster {
-        /// The store's directory.
         path: PathBuf,
         /// The owner in the store.
         found: ClusterId,
-        /// The requested owner.
         wanted: ClusterId,
     },
     /// It was created with another value of a setting that never changes.
     #[error("{} was created with {conflict}", path.display())]
     SettingDiffers {
-        /// The store's directory.
         path: PathBuf,
         /// The setting, the store's value and the configured one.
         conflict: SettingConflict,
@@ -58,39 +45,26 @@ pub enum OpenError {
     /// It was written by a version with another format.
     #[error("{} has format {found}, but this version reads only format {supported}: start the version that wrote it", path.display())]
     UnknownFormat {
-        /// The store's directory.
         path: PathBuf,
-        /// The store's.
         found: u32,
-        /// This version's.
         supported: u32,
     },
     /// The store's identity has a wrong length or checksum.
     #[error("the identity of {} ({len} bytes) is damaged", path.display())]
     DamagedIdentity {
-        /// The store's directory.
         path: PathBuf,
         /// The length of the identity.
         len: usize,
     },
     /// It holds data without an identity.
     #[error("{} holds data but no store identity", path.display())]
-    NoIdentity {
-        /// The store's directory.
-        path: PathBuf,
-    },
+    NoIdentity { path: PathBuf },
     /// The recorded fixed settings can't be read.
     #[error("the fixed settings recorded in {} can't be read: {cause}", path.display())]
-    DamagedSettings {
-        /// The store's directory.
-        path: PathBuf,
-        /// The error.
-        cause: String,
-    },
+    DamagedSettings { path: PathBuf, cause: String },
     /// The directory is not empty and has no database, or a damaged one.
     #[error("{} is not a store: it contains other files, such as {file}", path.display())]
     NotAStore {
-        /// The directory.
         path: PathBuf,
         /// One of the other files.
         file: String,
@@ -98,7 +72,6 @@ pub enum OpenError {
     /// RocksDB refuses it.
     #[error("RocksDB can't open {}: {source}", path.display())]
     RocksDb {
-        /// The store's directory.
         path: PathBuf,
         /// RocksDB's reason.
         source: rocksdb::Error,
@@ -106,7 +79,6 @@ pub enum OpenError {
     /// The list of its files is damaged.
     #[error("{} is damaged at byte {at}", path.display())]
     DamagedManifest {
-        /// The damaged file.
         path: PathBuf,
         /// The position of the damaged record.
         at: u64,
@@ -118,7 +90,6 @@ pub enum OpenError {
         path.display()
     )]
     LostSynced {
-        /// The store's directory.
         path: PathBuf,
         /// The number of the last write that was synced.
         synced: u64,
@@ -127,32 +98,20 @@ pub enum OpenError {
     },
     /// The logs are gone, and with them the writes that no table has.
     #[error("{} has lost its files *.log, which hold the last writes", path.display())]
-    LogsMissing {
-        /// The store's directory.
-        path: PathBuf,
-    },
+    LogsMissing { path: PathBuf },
     /// The logs lack writes that some tables have, so records, leaves and clocks are of different times.
     #[error("the files *.log of {} lack writes that some of its tables have", path.display())]
-    FamiliesDiffer {
-        /// The store's directory.
-        path: PathBuf,
-    },
+    FamiliesDiffer { path: PathBuf },
     /// The system refuses it: a directory, a file or a thread.
     #[error("can't open {}: {source}", path.display())]
     Io {
         /// The path that can't be opened.
         path: PathBuf,
-        /// The system's reason.
         source: io::Error,
     },
     /// Its identity can't be read or written.
     #[error("can't open {}: {source}", path.display())]
-    Failed {
-        /// The store's directory.
-        path: PathBuf,
-        /// The store's reason.
-        source: StoreError,
-    },
+    Failed { path: PathBuf, source: StoreError },
 }
 
 impl OpenError {

@@ -27,7 +27,6 @@ const DELIVERY_BYTES: usize = 1024 * 1024;
 /// A request to the readers.
 pub(crate) enum Request {
     Load(Load),
-    /// One reader ends.
     Close,
 }
 

@@ -23,7 +23,6 @@ pub(crate) fn is_set(path: &Path) -> bool {
     fs::metadata(path.join(FILE)).is_ok_and(|file| file.len() > 0)
 }
 
-/// The open file.
 pub(crate) struct SyncedMark {
     file: File,
 }

@@ -186,19 +186,14 @@ fn check_range(name: &'static str, value: u32, limit: u32) -> Result<(), BucketE
     }
 }
 
-/// An invalid policy.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BucketError {
     /// The name is empty, too long, or has other characters.
     #[error("invalid bucket name {name:?}: use 1 to 64 letters, digits, '-', '_' or '.'")]
-    Name {
-        /// The name.
-        name: String,
-    },
+    Name { name: String },
     /// More owners than members.
     #[error("n = {n} is outside 1 to {most}: the number of members, or 3 if there are fewer")]
     N {
-        /// The requested value.
         n: u8,
         /// The largest valid value.
         most: u8,
@@ -206,21 +201,15 @@ pub enum BucketError {
     /// A quorum value over n, or an invalid zero.
     #[error("{name} = {wanted} does not fit n = {n}")]
     Quorum {
-        /// The setting.
         name: &'static str,
-        /// The requested value.
         wanted: u8,
-        /// The bucket's n.
         n: u8,
     },
     /// A limit over its ceiling.
     #[error("{name} = {value} is outside 1 to {limit}")]
     Limit {
-        /// The setting.
         name: &'static str,
-        /// The requested value.
         value: u32,
-        /// The ceiling.
         limit: u32,
     },
 }

@@ -4,17 +4,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::key::BucketId;
 
-/// An invalid cursor.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum CursorError {
     /// Too few bytes for a cursor.
     #[error("{len} bytes are too few; a cursor has at least {len_min}")]
-    TooShort {
-        /// Its length.
-        len: u64,
-        /// The minimum length.
-        len_min: u64,
-    },
+    TooShort { len: u64, len_min: u64 },
     /// The checksum or the key is wrong.
     #[error("it is damaged or does not come from a listing")]
     Damaged,

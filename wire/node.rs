@@ -64,7 +64,6 @@ impl fmt::Display for ClusterId {
 /// Id of one coordinator's operation, unique within the process.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct OperationId {
-    /// The coordinator's shard.
     pub shard: u16,
     /// Start number of the coordinator, counted over the process.
     pub start: u32,

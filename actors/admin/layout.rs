@@ -32,13 +32,10 @@ use crate::shard::ShardDispatcher;
 /// Handles requests for members and layout.
 #[derive(Clone)]
 pub struct LayoutAdmin {
-    /// This node.
     pub node: NodeId,
-    /// The ring.
     pub ring: Snapshot<Ring>,
     /// The only writer of the ring.
     pub ring_actor: Addr<RingActor>,
-    /// The members.
     pub members: Members,
     /// The members, which vote.
     pub peers: Peers,
@@ -50,7 +47,6 @@ pub struct LayoutAdmin {
     pub reader: StoreReader,
     /// Tells the disk usage. The handlers outlive the store at the end of the node.
     pub store: Weak<dyn ReplicaStore>,
-    /// Time.
     pub clock: Arc<dyn Clock>,
     /// The time of the cluster, by which a removal expires.
     pub cluster_clock: ClusterClock,

@@ -21,13 +21,10 @@ use crate::runtime::{Clock, SharedStats, Snapshot, StoreReader, StoreRebuild, po
 /// Handles lists of keys.
 #[derive(Clone)]
 pub struct ListAdmin {
-    /// This node.
     pub node: NodeId,
-    /// The ring.
     pub ring: Snapshot<Ring>,
     /// The buckets, which this node may not have heard of.
     pub buckets: KnownBuckets,
-    /// Time.
     pub clock: Arc<dyn Clock>,
     /// The nodes that hold the keys.
     pub peers: Peers,

@@ -24,7 +24,6 @@ pub trait HostFacts: Send + Sync {
     /// The version of the program.
     fn version(&self) -> String;
 
-    /// The process id.
     fn process_id(&self) -> u32;
 
     /// User and system time of the whole process, in microseconds.
@@ -39,7 +38,6 @@ pub trait HostFacts: Send + Sync {
 pub struct StatusAdmin {
     /// The node and its cluster.
     pub identity: PeerIdentity,
-    /// The machine.
     pub host: Arc<dyn HostFacts>,
     /// The start of the node.
     pub started: Moment,
@@ -51,13 +49,11 @@ pub struct StatusAdmin {
     pub clock_limit_ms: u64,
     /// Counts restarts.
     pub supervision: Arc<Supervision>,
-    /// The shards.
     pub shards: Arc<ShardDispatcher>,
     /// The links to the peers.
     pub links: Links,
     /// The states of the peers.
     pub peer_states: Arc<PeerStates>,
-    /// The members.
     pub members: Members,
     /// The hints for other nodes.
     pub hints: Snapshot<HintStats>,
@@ -67,7 +63,6 @@ pub struct StatusAdmin {
     pub scrubbed: Snapshot<Option<ScrubCounters>>,
     /// The rebuild of the store.
     pub rebuild: Arc<StoreRebuild>,
-    /// The extensions.
     pub extensions: Vec<Inspection>,
 }
 

@@ -11,14 +11,10 @@ use cartwheel::node::NodeId;
 pub enum CallError {
     /// The link is down, or went down.
     #[error("the link to {peer} is down")]
-    Unreachable {
-        /// The peer.
-        peer: NodeId,
-    },
+    Unreachable { peer: NodeId },
     /// All credits of the call's class are in use.
     #[error("too many requests in flight to {peer} (limit {limit})")]
     CreditsSpent {
-        /// The peer.
         peer: NodeId,
         /// The credits of the call's class: nodes or extensions.
         limit: u32,
@@ -26,28 +22,17 @@ pub enum CallError {
     /// The request is over the length limit. Nothing was sent.
     #[error("request of {len} bytes to {peer} exceeds the limit of {limit}")]
     CallTooLarge {
-        /// The peer.
         peer: NodeId,
-        /// Its encoded length.
         len: usize,
-        /// The limit.
         limit: usize,
     },
     /// An extension tried to send a message reserved for nodes. `NodeHandle::data` reads and writes
     /// keys.
     #[error("kind {kind} is reserved for nodes; use NodeHandle::data to access keys")]
-    NotOfExtensions {
-        /// The kind.
-        kind: Kind,
-    },
+    NotOfExtensions { kind: Kind },
     /// No reply in time.
     #[error("no reply from {peer} within {wait:?}")]
-    TimedOut {
-        /// The peer.
-        peer: NodeId,
-        /// The timeout.
-        wait: Duration,
-    },
+    TimedOut { peer: NodeId, wait: Duration },
     /// The peer replied with an error.
     #[error(transparent)]
     Refused(RequestError),

@@ -22,13 +22,9 @@ use crate::wire::{Closed, Outbox, request_frame};
 /// The identity that a node shows to its peers.
 #[derive(Clone, Debug)]
 pub struct PeerIdentity {
-    /// The cluster.
     pub cluster: ClusterId,
-    /// The node.
     pub node: NodeId,
-    /// Its store.
     pub store: StoreId,
-    /// Its incarnation.
     pub incarnation: IncarnationId,
     /// The address of its listener for nodes.
     pub address: String,
@@ -59,7 +55,6 @@ pub struct LinkOptions {
     pub idle_timeout: Duration,
     /// The first wait before connecting again.
     pub reconnect_min: Duration,
-    /// The longest.
     pub reconnect_max: Duration,
 }
 

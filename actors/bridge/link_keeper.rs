@@ -19,7 +19,6 @@ use crate::runtime::Snapshot;
 
 /// Opens and ends the links of a node.
 pub struct LinkKeeper {
-    /// The links.
     pub links: Links,
     /// What the node shows to its peers.
     pub identity: PeerIdentity,

@@ -57,7 +57,6 @@ impl Peers {
         }
     }
 
-    /// This node.
     pub fn own(&self) -> NodeId {
         self.node
     }

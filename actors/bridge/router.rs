@@ -177,6 +177,5 @@ where
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("no handler is registered for kind {kind}")]
 pub struct MissingHandler {
-    /// The kind.
     pub kind: Kind,
 }

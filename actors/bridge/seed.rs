@@ -25,11 +25,9 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
 pub struct Seed {
     /// Its address for clients.
     pub address: String,
-    /// The cluster.
     pub cluster: ClusterId,
     /// The node that joins.
     pub node: NodeId,
-    /// The network.
     pub network: Arc<dyn Network>,
     /// The time between two attempts.
     pub pause: Duration,

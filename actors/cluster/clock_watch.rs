@@ -9,12 +9,12 @@ use actix::{Actor, AsyncContext, Context, Supervised};
 use cartwheel::clock_offset::{ClockExchange, ClockOffsets};
 use cartwheel::message::clock::{ClockQuery, ClockReading};
 use cartwheel::node::NodeId;
+use cartwheel::ring::Ring;
 use cartwheel::time::WallTime;
 use futures::future::join_all;
 
 use crate::bridge::{Peers, Router};
 use crate::runtime::{Clock, Snapshot};
-use cartwheel::ring::Ring;
 
 /// The time between two rounds. Clocks drift far more slowly than by the limit per round.
 const ROUND: Duration = Duration::from_secs(3);
@@ -25,15 +25,12 @@ const UNVERIFIED_ROUND: Duration = Duration::from_millis(500);
 /// Measures the offsets of the peers' clocks.
 #[derive(Clone)]
 pub struct ClockWatch {
-    /// The peers.
     pub peers: Peers,
     /// The members, of which a majority verifies the local clock.
     pub ring: Snapshot<Ring>,
-    /// The local clock.
     pub clock: Arc<dyn Clock>,
     /// The measured offsets, as coordinators read them.
     pub snapshot: Snapshot<Option<ClockOffsets>>,
-    /// The newest offsets.
     pub offsets: ClockOffsets,
     /// Whether last-writer-wins writes were refused after the last round.
     pub refuses: bool,

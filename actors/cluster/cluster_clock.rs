@@ -11,7 +11,6 @@ use crate::runtime::{Clock, Snapshot};
 /// right.
 #[derive(Clone)]
 pub struct ClusterClock {
-    /// The local clock.
     pub clock: Arc<dyn Clock>,
     /// The offsets of the peers' clocks; `None` until the first measurement.
     pub offsets: Snapshot<Option<ClockOffsets>>,
@@ -23,7 +22,6 @@ impl ClusterClock {
         self.now().0.saturating_sub(sent.0)
     }
 
-    /// The time now.
     pub fn now(&self) -> WallTime {
         let (now, wall) = (self.clock.now(), self.clock.wall());
         match &**self.offsets.read() {

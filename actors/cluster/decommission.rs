@@ -20,13 +20,9 @@ const CHECKS: u32 = 10;
 
 /// Watches for the end of this node's membership.
 pub struct Decommission {
-    /// This node.
     pub node: NodeId,
-    /// The ring.
     pub ring: Snapshot<Ring>,
-    /// The members.
     pub members: Members,
-    /// The other nodes.
     pub peers: Peers,
 }
 

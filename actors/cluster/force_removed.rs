@@ -24,9 +24,7 @@ const KEY: &[u8] = b"declared-lost";
 /// Ends the node once a peer refuses it as lost.
 #[derive(Clone)]
 pub struct ForceRemoved {
-    /// The ring.
     pub ring: Snapshot<Ring>,
-    /// The members.
     pub members: Members,
     /// Whether the store is new.
     pub rebuild: Arc<StoreRebuild>,

@@ -37,9 +37,7 @@ pub struct GossipParts {
     pub ring_actor: Addr<RingActor>,
     /// Tells the disk usage.
     pub store: Weak<dyn ReplicaStore>,
-    /// The peers.
     pub peers: Peers,
-    /// The local clock.
     pub clock: Arc<dyn Clock>,
     /// Chooses peers.
     pub entropy: Box<dyn Entropy + Send>,

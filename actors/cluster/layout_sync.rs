@@ -36,7 +36,6 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(1);
 /// Fetches buckets from peers and hands them to the ring.
 #[derive(Clone)]
 pub struct LayoutSource {
-    /// The peers.
     pub peers: Peers,
     /// The ring, with the known buckets.
     pub ring: Snapshot<Ring>,

@@ -30,19 +30,14 @@ use crate::runtime::{Clock, Snapshot, post};
 /// The dependencies of the watch.
 #[derive(Clone)]
 pub struct Phases {
-    /// This node.
     pub node: NodeId,
     /// The time between two looks.
     pub round: Duration,
-    /// The ring.
     pub ring: Snapshot<Ring>,
-    /// Its only writer.
     pub ring_actor: Addr<RingActor>,
     /// What the nodes have published.
     pub members: Members,
-    /// The other nodes.
     pub peers: Peers,
-    /// Time.
     pub clock: Arc<dyn Clock>,
     /// What this node has copied of its new slices.
     pub rebalance: Snapshot<Rebalance>,

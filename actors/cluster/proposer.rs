@@ -42,9 +42,7 @@ impl From<ProposalError> for RequestError {
 
 /// Proposes epochs.
 pub struct Proposer<'a> {
-    /// This node.
     pub node: NodeId,
-    /// The members.
     pub peers: &'a Peers,
     /// Spreads the attempts of several proposers.
     pub entropy: Box<dyn Entropy + Send>,

@@ -33,7 +33,6 @@ pub use start_error::StartError;
 
 /// The parameters of a node.
 pub struct NodeOptions {
-    /// Its configuration.
     pub config: Config,
     /// Network, clock, entropy, shards and store.
     pub runtime: Runtime,
@@ -54,7 +53,6 @@ pub struct NodeOptions {
     pub fatal: Arc<dyn Fn(&str) + Send + Sync>,
 }
 
-/// A running node.
 pub struct Node {
     /// The address of its listener for clients.
     pub client_address: String,

@@ -12,9 +12,7 @@ pub enum StartError {
     /// A listener can't be opened.
     #[error("can't listen on {address}: {error}")]
     Listen {
-        /// The address.
         address: String,
-        /// The system's error.
         error: std::io::Error,
     },
     /// A message without a handler.
@@ -34,8 +32,5 @@ pub enum StartError {
     Store(#[from] StoreError),
     /// A shard that stopped during the start.
     #[error("shard {shard} did not start")]
-    Shard {
-        /// The shard's number.
-        shard: u16,
-    },
+    Shard { shard: u16 },
 }

@@ -6,10 +6,8 @@ use cartwheel::time::{Moment, WallTime};
 
 /// Both clocks of a node.
 pub trait Clock: Send + Sync {
-    /// The monotonic clock.
     fn now(&self) -> Moment;
 
-    /// The wall clock.
     fn wall(&self) -> WallTime;
 }
 

@@ -8,7 +8,6 @@ use rand::{Rng, SeedableRng, TryRng};
 
 /// Source of random generators, one for each part of a node.
 pub trait EntropySource: Send + Sync {
-    /// A fresh generator.
     fn fork(&self) -> Box<dyn Entropy + Send>;
 }
 

@@ -13,7 +13,6 @@ use tokio::net::{TcpListener, TcpStream};
 /// learn that the remote side has closed it during a cut, or has lost power.
 const KEEPALIVE_AFTER: Duration = Duration::from_secs(60);
 
-/// A connection.
 pub trait Stream: AsyncRead + AsyncWrite + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Unpin> Stream for T {}
@@ -27,7 +26,6 @@ pub trait Network: Send + Sync {
     fn connect(&self, address: String) -> LocalBoxFuture<'static, io::Result<Box<dyn Stream>>>;
 }
 
-/// A listening socket.
 pub trait Listener {
     /// Waits for the next connection.
     fn accept(&mut self) -> LocalBoxFuture<'_, io::Result<Box<dyn Arriving>>>;
@@ -38,7 +36,6 @@ pub trait Listener {
 
 /// An accepted connection, not yet attached to a shard.
 pub trait Arriving: Send {
-    /// The remote address.
     fn address(&self) -> IpAddr;
 
     /// Attaches it to the calling shard's event loop.

@@ -14,7 +14,6 @@ impl<T> Snapshot<T> {
         Self(Arc::new(ArcSwap::from_pointee(value)))
     }
 
-    /// The newest value.
     pub fn current(&self) -> Arc<T> {
         self.0.load_full()
     }

@@ -40,13 +40,10 @@ const IDLE_SWEEP: Duration = Duration::from_millis(50);
 /// The dependencies of a coordinator.
 #[derive(Clone)]
 pub struct CoordinatorParts {
-    /// This node.
     pub node: NodeId,
-    /// The shard.
     pub shard: ShardId,
     /// The source of its start numbers.
     pub starts: Arc<StartNumbers>,
-    /// The ring.
     pub ring: Snapshot<Ring>,
     /// The time of the cluster, and the offsets of the peers' clocks.
     pub cluster_clock: ClusterClock,
@@ -56,17 +53,12 @@ pub struct CoordinatorParts {
     pub peer_states: Arc<PeerStates>,
     /// Shows the figures of the shard.
     pub stats: Arc<SharedStats<ShardStats>>,
-    /// The cluster's secret.
     pub secret: ContextSecret,
-    /// The configured options.
     pub options: CoordinatorOptions,
     /// The time between two sweeps.
     pub sweep: Duration,
-    /// Time.
     pub clock: Arc<dyn Clock>,
-    /// The shard's replica.
     pub replica: Addr<ReplicaActor>,
-    /// The shard's links.
     pub links: Snapshot<ShardLinks>,
 }
 
@@ -280,7 +272,6 @@ impl Handler<Requests> for CoordinatorActor {
 pub struct HandOff {
     /// Gets an empty reply once the owner has synced the record.
     pub reply_to: ReplyTo,
-    /// The record.
     pub missed: Box<Missed>,
     /// The time by which the owner has to store it.
     pub deadline: Moment,

@@ -24,13 +24,10 @@ use crate::wire::ReplyTo;
 
 /// The shards of a node, as connections and extensions reach them.
 pub struct ShardDispatcher {
-    /// The node.
     pub node: NodeId,
-    /// The ring.
     pub ring: Snapshot<Ring>,
     /// Holds requests for buckets that this node has not heard of.
     pub unknown: UnknownBuckets,
-    /// Time.
     pub clock: Arc<dyn Clock>,
     /// The default timeout of a request.
     pub request_timeout: Duration,

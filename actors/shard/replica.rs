@@ -51,13 +51,10 @@ pub enum Requester {
 /// The dependencies of a replica.
 #[derive(Clone)]
 pub struct ReplicaParts {
-    /// This node.
     pub node: NodeId,
-    /// The shard.
     pub shard: ShardId,
     /// The number of shards.
     pub shards: u16,
-    /// The cluster's secret.
     pub secret: ContextSecret,
     /// The capacity of the record cache in bytes.
     pub cache_bytes: usize,
@@ -74,7 +71,6 @@ pub struct ReplicaParts {
     pub state: Arc<ReplicaState>,
     /// Clock, entropy and store.
     pub runtime: Runtime,
-    /// The shard's coordinator.
     pub coordinator: Addr<CoordinatorActor>,
     /// The observers of accepted records.
     pub(crate) observers: Observers,

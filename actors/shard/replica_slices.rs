@@ -84,7 +84,6 @@ impl ShardDispatcher {
 pub struct JoinClocks {
     /// The shard's origin before the first of them was merged.
     pub origin: Origin,
-    /// The clocks.
     pub clocks: Vec<(SliceId, Arc<SliceClock>)>,
 }
 

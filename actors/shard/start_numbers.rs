@@ -9,7 +9,6 @@ use cartwheel::failpoints::{self, PlantedBug};
 pub struct StartNumbers(AtomicU32);
 
 impl StartNumbers {
-    /// The next number.
     pub fn next(&self) -> u32 {
         if failpoints::is_planted(PlantedBug::ReuseOperationIds) {
             0

@@ -62,16 +62,10 @@ pub enum ReadError {
     Frame(#[from] FrameError),
     /// A reply where only requests are accepted.
     #[error("the frame of call {call} is flagged as a reply; only requests are accepted")]
-    Reply {
-        /// Its call id.
-        call: u64,
-    },
+    Reply { call: u64 },
     /// A chunk from a client.
     #[error("the frame of call {call} is flagged as a chunk; clients must send whole frames")]
-    ChunkOfClient {
-        /// Its stream id.
-        call: u64,
-    },
+    ChunkOfClient { call: u64 },
     /// A client's frame that was not complete in time.
     #[error(
         "incomplete frame: {bytes} bytes received within {} seconds",
@@ -89,7 +83,6 @@ pub enum ReadError {
     OverBudget {
         /// The kind of the frame.
         kind: Kind,
-        /// Its call id.
         call: u64,
     },
     /// Chunks over the limits.

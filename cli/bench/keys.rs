@@ -66,7 +66,6 @@ impl KeySpace {
         SmallRng::seed_from_u64(u64::from(self.run) << 32 ^ worker)
     }
 
-    /// A random key.
     pub fn any(&self, random: &mut SmallRng) -> u64 {
         self.draw.next(random)
     }

@@ -84,7 +84,6 @@ impl Values {
         Self { block, len }
     }
 
-    /// A random value.
     pub fn any(&self, random: &mut SmallRng) -> Bytes {
         let from = random.random_range(0..Self::VARIETY);
         self.block.slice(from..from + self.len)

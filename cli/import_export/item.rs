@@ -14,7 +14,6 @@ pub struct Item {
     pub values: Vec<ItemValue>,
 }
 
-/// One value.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ItemValue {
     pub bytes: Bytes,

@@ -223,7 +223,6 @@ impl PlannedNode {
         self.folder.join("data")
     }
 
-    /// The configuration file.
     pub fn config_file(&self) -> PathBuf {
         self.folder.join("config.toml")
     }

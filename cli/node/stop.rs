@@ -3,8 +3,8 @@
 use std::io::{self, Read};
 use std::sync::Arc;
 use std::thread;
-
 use std::time::Duration;
+
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 
@@ -17,7 +17,6 @@ pub enum StopReason {
     Orphaned,
     /// The node has left its cluster.
     Left,
-    /// A fatal error.
     Fatal(String),
 }
 

@@ -22,7 +22,6 @@ use crate::time::Moment;
 /// The limits of a listener.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ConnectionLimits {
-    /// The most connections.
     pub connections_max: usize,
     /// The idle timeout while connections are scarce.
     pub idle_timeout: Duration,
@@ -30,7 +29,6 @@ pub struct ConnectionLimits {
 
 /// A connection in the table, shared with the tasks that serve it: requests never lock the table.
 pub trait Connection {
-    /// Its current activity.
     fn activity(&self, now: Moment) -> Activity;
 }
 
@@ -55,7 +53,6 @@ pub enum Activity {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ConnectionId(u64);
 
-/// An admitted connection.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Admitted<C> {
     /// Its id, for [`Connections::remove`].
@@ -91,7 +88,6 @@ struct Rank {
 }
 
 impl<C: Connection> Connections<C> {
-    /// An empty table.
     pub fn new(limits: ConnectionLimits) -> Self {
         Self {
             limits,

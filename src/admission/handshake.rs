@@ -33,11 +33,8 @@ impl ListenerKind {
 /// The handshake validation of a node.
 #[derive(Clone, Copy, Debug)]
 pub struct HandshakeCheck<'a> {
-    /// Its id.
     pub node: NodeId,
-    /// Its cluster.
     pub cluster: ClusterId,
-    /// Its layout.
     pub layout: &'a Layout,
     /// The members that it knows.
     pub members: &'a MemberList,

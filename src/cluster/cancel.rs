@@ -35,7 +35,6 @@ impl ChangeVote {
     /// Its key in the family of node metadata.
     pub const KEY: &'static [u8] = b"change-vote";
 
-    /// The stored form.
     pub fn to_bytes(&self) -> Bytes {
         encode(self)
     }
@@ -65,10 +64,7 @@ impl ChangeVote {
 pub enum CancelError {
     /// The newest change is settled.
     #[error("epoch {epoch} is settled, so there is no change to cancel: {WAY_ON}")]
-    Stable {
-        /// The current epoch.
-        epoch: u64,
-    },
+    Stable { epoch: u64 },
     /// Reads may have turned to the new owners.
     #[error(
         "the new owners of epoch {epoch} have copied their data, so it is too late to cancel: let the change settle, then {WAY_ON}"

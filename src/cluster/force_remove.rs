@@ -13,10 +13,7 @@ use crate::ring::Ring;
 pub enum SurvivorsError {
     /// Nothing is lost with the node.
     #[error("{node} is no member of the layout: name members only")]
-    NoMember {
-        /// The node.
-        node: NodeId,
-    },
+    NoMember { node: NodeId },
     /// The others can't decide without members that are down as well.
     #[error(
         "{} did not reply either, and the others can't decide without them: {up} of {members} members are up. Name all that are lost for good, and start the others first",

@@ -88,11 +88,8 @@ impl Reports {
 /// The owners of a slice that moves.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Move {
-    /// The slice.
     pub slice: SliceId,
-    /// Its owners before.
     pub from: Vec<NodeId>,
-    /// Its owners afterwards.
     pub to: Vec<NodeId>,
 }
 

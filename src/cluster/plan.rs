@@ -20,7 +20,6 @@ pub enum PlanError {
     Open {
         /// The epoch of the open change.
         epoch: u64,
-        /// Its phase.
         phase: Phase,
     },
     /// Its members can't decide on an epoch that does not follow theirs.
@@ -28,17 +27,13 @@ pub enum PlanError {
     NotNext {
         /// The epoch that the node follows.
         epoch: u64,
-        /// The proposed one.
         next: u64,
     },
     /// The members and their shares would stay the same.
     #[error(
         "nothing in epoch {epoch} would change: stage a change first, such as a node that joins or leaves"
     )]
-    Same {
-        /// The current epoch.
-        epoch: u64,
-    },
+    Same { epoch: u64 },
     /// The members can't share the partitions.
     #[error(transparent)]
     Claim(#[from] ClaimError),

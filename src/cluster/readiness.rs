@@ -15,16 +15,12 @@ pub enum ReadinessError {
     #[error(
         "{node} is to get partitions, and does not reply: start it and check its node.bridge, or go on with --force"
     )]
-    Down {
-        /// The node.
-        node: NodeId,
-    },
+    Down { node: NodeId },
     /// The node would miss writes.
     #[error(
         "{node} is to get partitions, and {peer} can't connect to it: check its node.bridge and the firewall, or go on with --force"
     )]
     Unreachable {
-        /// The node.
         node: NodeId,
         /// A peer without a link to it.
         peer: NodeId,
@@ -34,7 +30,6 @@ pub enum ReadinessError {
         "{node} is to get about {needed_mb} MB, and its disk takes {free_mb} MB: add nodes or disk space, or go on with --force"
     )]
     DiskTooSmall {
-        /// The node.
         node: NodeId,
         /// The estimated size of its new partitions.
         needed_mb: u64,

@@ -26,7 +26,6 @@ pub enum RemovalError {
         "without {node} there are {members} active members, and a bucket has n = {n}: let a new node join first"
     )]
     Needed {
-        /// The node.
         node: NodeId,
         /// The active members without it.
         members: usize,
@@ -38,7 +37,6 @@ pub enum RemovalError {
         "{node} has the last copy of {lost} of {partitions} partitions in buckets with n = {n}: bring it back, or give these keys up with `cartwheel cluster remove {node} --accept-data-loss`"
     )]
     LastCopy {
-        /// The node.
         node: NodeId,
         /// The partitions of which no copy would be left.
         lost: usize,
@@ -52,7 +50,6 @@ pub enum RemovalError {
         "{node} may have the last copy of {lost} of {partitions} partitions, since their other owners are not rebuilt yet or did not reply: try again, bring it back, or accept the loss with `cartwheel cluster remove {node} --accept-data-loss`"
     )]
     Rebuilding {
-        /// The node.
         node: NodeId,
         /// The partitions of which no complete copy would be left, for the n with the most.
         lost: usize,

@@ -44,15 +44,11 @@ pub enum StageError {
     NothingToReplace {
         /// The node to be replaced.
         old: NodeId,
-        /// Its successor.
         new: NodeId,
     },
     /// The successor has partitions of its own.
     #[error("{new} is a member already, and only a new node can take the place of another one")]
-    AlreadyMember {
-        /// The successor.
-        new: NodeId,
-    },
+    AlreadyMember { new: NodeId },
 }
 
 impl Ring {

@@ -7,7 +7,6 @@ use crate::node::NodeId;
 /// from 0.7 on.
 const LIKENESS_MIN: f64 = 0.7;
 
-/// An invalid configuration.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 pub enum ConfigError {
     /// The text is not TOML.
@@ -18,13 +17,11 @@ pub enum ConfigError {
     UnknownSetting {
         /// The name, with its section.
         key: String,
-        /// The known names.
         known: Vec<String>,
     },
     /// A setting without a default was not given.
     #[error("{key} is missing: it must be {rule}")]
     Missing {
-        /// The setting.
         key: String,
         /// The rule for its value.
         rule: Rule,
@@ -32,7 +29,6 @@ pub enum ConfigError {
     /// A value outside its rule.
     #[error("{key} = {value} is refused: it must be {rule}")]
     Refused {
-        /// The setting.
         key: String,
         /// The given value, as written in the file; a secret is not shown.
         value: String,
@@ -42,9 +38,7 @@ pub enum ConfigError {
     /// Settings that an extension rejects.
     #[error("{key}: {}", .cause.message())]
     Extension {
-        /// The section.
         key: String,
-        /// The error.
         cause: Box<toml::de::Error>,
     },
     /// Two settings in the wrong order.
@@ -52,11 +46,9 @@ pub enum ConfigError {
     Order {
         /// The setting that must not be greater.
         low_key: &'static str,
-        /// Its value.
         low: u32,
         /// The setting that bounds it.
         high_key: &'static str,
-        /// Its value.
         high: u32,
     },
     /// This node is no founding member, and does not say where it is reached.
@@ -64,18 +56,12 @@ pub enum ConfigError {
         "node.id = {} is not among cluster.members: they are {}; to join them, set the addresses of this node, node.client and node.bridge",
         .id.0, ids(.members)
     )]
-    NoAddress {
-        /// This node.
-        id: NodeId,
-        /// The founding members.
-        members: Vec<NodeId>,
-    },
+    NoAddress { id: NodeId, members: Vec<NodeId> },
     /// Two nodes share an id or an address.
     #[error("{key} = {value} is used by two members; each needs its own")]
     Repeated {
         /// The setting of the second.
         key: String,
-        /// The shared value.
         value: String,
     },
     /// A budget that this machine can't keep.
@@ -85,22 +71,12 @@ pub enum ConfigError {
     #[error(
         "{key} = {address:?} names no machine: give an address that others can reach; listen.client and listen.bridge may name all interfaces"
     )]
-    Unspecified {
-        /// The setting.
-        key: String,
-        /// The address.
-        address: String,
-    },
+    Unspecified { key: String, address: String },
     /// An address that is not loopback, without `listen.insecure`.
     #[error(
         "{key} = {address:?} is not a loopback address: connections are neither encrypted nor authenticated; use 127.0.0.1, or pass --insecure (listen.insecure = true)"
     )]
-    NotLoopback {
-        /// The setting.
-        key: String,
-        /// The address.
-        address: String,
-    },
+    NotLoopback { key: String, address: String },
 }
 
 impl ConfigError {

@@ -61,7 +61,6 @@ pub enum MemoryError {
         .bytes / MIB, .present / MIB, BYTES_MIN / MIB
     )]
     TooSmall {
-        /// The budget.
         budget: MemoryBudget,
         /// Its bytes.
         bytes: u64,
@@ -74,7 +73,6 @@ pub enum MemoryError {
         .present / MIB
     )]
     TooLarge {
-        /// The budget.
         budget: MemoryBudget,
         /// The memory of the machine.
         present: u64,

@@ -15,11 +15,9 @@ use crate::version::ContextSecret;
 pub struct Config {
     /// The identity of this node.
     pub node: NodeSection,
-    /// The cluster.
     pub cluster: ClusterSection,
     /// The partitioning of the hash space.
     pub ring: RingSection,
-    /// The listeners.
     pub listen: ListenSection,
     /// The limits for clients.
     pub clients: ClientsSection,
@@ -37,7 +35,6 @@ pub struct Config {
     pub repair: RepairSection,
     /// The timestamps of last-writer-wins buckets.
     pub lww: LwwSection,
-    /// The restart budgets.
     pub supervision: SupervisionSection,
     /// The settings of extensions, by name. Each extension checks its own.
     pub extensions: BTreeMap<String, toml::Table>,
@@ -47,7 +44,6 @@ pub struct Config {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct NodeSection {
-    /// Its id.
     pub id: NodeId,
     /// Its address for clients; see [`Config::public_client`].
     pub client: String,
@@ -55,11 +51,9 @@ pub struct NodeSection {
     pub bridge: String,
     /// Its seeds, with commas between them; see [`Config::seeds`].
     pub seed: String,
-    /// Its zone.
     pub zone: String,
     /// Its share of the data, relative to the other nodes.
     pub capacity: u32,
-    /// The data directory.
     pub data_dir: String,
     /// The number of shards; 0 means one per core.
     pub shards: u16,
@@ -75,7 +69,6 @@ pub struct ClusterSection {
     /// The key that seals contexts.
     #[serde(deserialize_with = "hex::secret")]
     pub secret: ContextSecret,
-    /// The founding members.
     pub members: Vec<FoundingMember>,
 }
 
@@ -83,7 +76,6 @@ pub struct ClusterSection {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct FoundingMember {
-    /// Its id.
     pub id: NodeId,
     /// The address for clients, host:port.
     pub client: String,
@@ -123,7 +115,6 @@ pub struct ListenSection {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ClientsSection {
-    /// The most connections.
     pub connections_max: u32,
     /// The idle timeout while connections are scarce.
     pub idle_timeout_ms: u32,
@@ -245,11 +236,9 @@ pub struct LwwSection {
 pub struct SupervisionSection {
     /// Restarts of one actor within the window.
     pub restarts_max: u32,
-    /// The window.
     pub restart_window_ms: u32,
     /// Restarts of one extension within its window.
     pub extension_restarts_max: u32,
-    /// Its window.
     pub extension_window_ms: u32,
 }
 

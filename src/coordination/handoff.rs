@@ -40,7 +40,6 @@ use crate::version::Record;
 pub struct Missed {
     /// The owner that has missed it. If it is none any more, all owners get the record.
     pub owner: NodeId,
-    /// The key.
     pub target: Target,
     /// What the owners have processed, if all of them have said.
     pub known: Option<Known>,
@@ -49,7 +48,6 @@ pub struct Missed {
 /// What all owners of a slice have processed durably, and the view under which they owned it.
 #[derive(Clone, Debug)]
 pub struct Known {
-    /// The view.
     pub view: View,
     /// The common part of their clocks.
     pub clock: Arc<SliceClock>,

@@ -15,7 +15,6 @@ pub struct CoordinatorOptions {
     pub read_fanout: ReadFanout,
     /// The shortest time before a slow read asks other owners.
     pub hedge_min: Duration,
-    /// The longest.
     pub hedge_max: Duration,
     /// The silence after which a peer counts as down.
     pub silent_after: Duration,

@@ -12,7 +12,6 @@ use crate::ring::Target;
 use crate::time::{Moment, WallTime};
 use crate::version::{ConflictRule, Context};
 
-/// A valid request.
 pub(super) struct Plan {
     pub(super) target: Target,
     pub(super) quorum: Quorum,

@@ -22,9 +22,7 @@ pub enum KeyRequest {
 /// A request with its reply handle, deadline and origin.
 #[derive(Clone, Debug)]
 pub struct ClientRequest<C> {
-    /// The reply handle.
     pub client: C,
-    /// The request.
     pub key_request: KeyRequest,
     /// The time at which the client stops waiting.
     pub deadline: Moment,
@@ -39,7 +37,6 @@ pub struct ClientRequest<C> {
 pub struct EncodedRequest {
     /// The kind of the frame.
     pub kind: Kind,
-    /// Its body.
     pub body: Bytes,
 }
 
@@ -96,7 +93,6 @@ impl KeyRequest {
         EncodedRequest { kind, body }
     }
 
-    /// The bucket's name.
     pub fn bucket(&self) -> &str {
         match self {
             Self::Get(get) => &get.bucket,
@@ -105,7 +101,6 @@ impl KeyRequest {
         }
     }
 
-    /// The key.
     pub fn key(&self) -> &Bytes {
         match self {
             Self::Get(get) => &get.key,

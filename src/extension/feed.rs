@@ -32,17 +32,14 @@ pub struct Accepted {
 }
 
 impl Accepted {
-    /// The bucket's id.
     pub fn bucket(&self) -> BucketId {
         self.stored.bucket()
     }
 
-    /// The client's key.
     pub fn key(&self) -> Bytes {
         self.stored.key()
     }
 
-    /// The decoded record.
     pub fn record(&self) -> Result<Record, RecordError> {
         Record::decode(&self.encoded)
     }
@@ -58,10 +55,7 @@ pub enum Notice {
     /// A record was accepted.
     Accepted(Accepted),
     /// Records were accepted here but dropped from the feed.
-    FellBehind {
-        /// Their number.
-        lost: u64,
-    },
+    FellBehind { lost: u64 },
     /// The node, one of its replicas or the observer restarted: any number of earlier records may be
     /// missing.
     Restarted,

@@ -22,9 +22,7 @@ pub struct Declaration {
     pub kind: Kind,
     /// The type of the request.
     pub message: &'static str,
-    /// The extension.
     pub extension: &'static str,
-    /// The allowed senders.
     pub reach: Reach,
 }
 
@@ -107,15 +105,11 @@ pub enum KindError {
         "kind {kind:#06x} is used for two messages: {first} of extension {first_extension}, and {second} of extension {second_extension}"
     )]
     Collision {
-        /// The number.
         kind: u16,
-        /// The first message.
         first: &'static str,
-        /// Its extension.
         first_extension: &'static str,
         /// The second message.
         second: &'static str,
-        /// Its extension.
         second_extension: &'static str,
     },
     /// The number is reserved for Cartwheel.
@@ -124,11 +118,8 @@ pub enum KindError {
         Kind::FIRST_OF_EXTENSIONS.0
     )]
     OutsideRange {
-        /// The number.
         kind: u16,
-        /// The message.
         message: &'static str,
-        /// The extension.
         extension: &'static str,
     },
     /// A kind that is sent but not handled.
@@ -136,11 +127,8 @@ pub enum KindError {
         "extension {extension} sends {message} (kind {kind:#06x}), but no extension here handles it"
     )]
     NoHandler {
-        /// The number.
         kind: u16,
-        /// The message.
         message: &'static str,
-        /// The sending extension.
         extension: &'static str,
     },
 }

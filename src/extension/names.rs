@@ -41,16 +41,10 @@ pub enum NameError {
     #[error(
         "invalid extension name {name:?}: use 1 to {EXTENSION_NAME_LEN_MAX} of a to z, 0 to 9 and single _, starting with a letter"
     )]
-    NotPlain {
-        /// The name.
-        name: String,
-    },
+    NotPlain { name: String },
     /// Two extensions have it.
     #[error("two extensions have the name {name:?}")]
-    Repeated {
-        /// The name.
-        name: String,
-    },
+    Repeated { name: String },
 }
 
 #[cfg(test)]

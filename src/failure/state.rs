@@ -37,9 +37,7 @@ pub enum Cause {
 /// The state of a peer with its history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Health {
-    /// The state.
     pub state: PeerState,
-    /// Its cause.
     pub cause: Cause,
     /// The time of the last change of state.
     pub since: Moment,

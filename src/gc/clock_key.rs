@@ -32,7 +32,6 @@ impl ClockKey {
     /// The range of all clocks.
     pub const RANGE: (&'static [u8], &'static [u8]) = (b"clock/", b"clock0");
 
-    /// The stored form.
     pub fn to_bytes(self) -> Bytes {
         let mut bytes = BytesMut::with_capacity(LEN_MAX);
         match self {

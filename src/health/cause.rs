@@ -20,25 +20,17 @@ pub enum Cause {
         buckets: Vec<String>,
     },
     /// A node with data does not reply.
-    Down {
-        /// The node.
-        node: NodeId,
-    },
+    Down { node: NodeId },
     /// A node replies to clients, and not to its peers.
     Unreachable {
-        /// The node.
         node: NodeId,
         /// The peers that can't connect to it.
         from: Vec<NodeId>,
     },
     /// A node was given up, and the layout still has it.
-    RemovedOwner {
-        /// The node.
-        node: NodeId,
-    },
+    RemovedOwner { node: NodeId },
     /// The open change of the layout waits for a node that is down or removed.
     ChangeWaits {
-        /// The node.
         node: NodeId,
         /// The epoch of the change.
         epoch: u64,
@@ -46,36 +38,25 @@ pub enum Cause {
         is_removed: bool,
     },
     /// A node gets what its store lacks from the other owners.
-    Rebuilding {
-        /// The node.
-        node: NodeId,
-    },
+    Rebuilding { node: NodeId },
     /// The free space of a node is below a watermark.
     DiskPressure {
-        /// The node.
         node: NodeId,
         /// Its free space and its reserve.
         disk: DiskUsage,
     },
     /// The clock of a node is off by more than the limit.
     ClockOff {
-        /// The node.
         node: NodeId,
         /// Offset and limit.
         clock: ClockStatus,
     },
     /// A shard of a node has stopped reporting.
-    Blocked {
-        /// The node.
-        node: NodeId,
-    },
+    Blocked { node: NodeId },
     /// An extension waits for its restart, or has ended.
     ExtensionFailed {
-        /// The node.
         node: NodeId,
-        /// Its name.
         extension: String,
-        /// Its last failure.
         cause: String,
     },
 }

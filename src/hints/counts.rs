@@ -13,7 +13,6 @@ pub struct HintCounts(BTreeMap<NodeId, OwnerHints>);
 /// The hints for one owner.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct OwnerHints {
-    /// Their number.
     pub hints: u64,
     /// The bytes of their keys and values.
     pub bytes: u64,

@@ -15,7 +15,6 @@ use crate::node::NodeId;
 /// One member of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LayoutMember {
-    /// The node.
     pub node: NodeId,
     /// Its address for clients.
     pub client: String,
@@ -68,7 +67,6 @@ pub struct Revision {
 /// A node that has left the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FormerMember {
-    /// The node.
     pub node: NodeId,
     /// The first epoch without it.
     pub since: u64,
@@ -93,7 +91,6 @@ impl Epoch {
         }
     }
 
-    /// Its turn.
     pub fn revision(&self) -> Revision {
         Revision {
             epoch: self.number,

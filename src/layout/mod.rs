@@ -36,7 +36,6 @@ pub type PreferenceList = Arc<[NodeId]>;
 /// A layout as nodes store and exchange it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LayoutState {
-    /// The newest epoch.
     pub epoch: Epoch,
     /// How far the change to it has come.
     pub phase: Phase,
@@ -48,7 +47,6 @@ impl LayoutState {
     /// Its key in the family of node metadata. A node stores none before the first change.
     pub const KEY: &'static [u8] = b"layout";
 
-    /// The stored form.
     pub fn to_bytes(&self) -> Bytes {
         encode(self)
     }
@@ -163,7 +161,6 @@ impl Layout {
         }
     }
 
-    /// Its stored form.
     pub fn state(&self) -> &LayoutState {
         &self.state
     }
@@ -189,7 +186,6 @@ impl Layout {
         &self.members
     }
 
-    /// One member.
     pub fn member(&self, node: NodeId) -> Option<&LayoutMember> {
         self.members.iter().find(|member| member.node == node)
     }

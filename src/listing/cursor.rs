@@ -17,7 +17,6 @@ use crate::store::{SliceId, StoredKey};
 /// Bucket and partition.
 const PREFIX_LEN: usize = 6;
 
-/// The checksum.
 const SUM_LEN: usize = 8;
 
 /// A position: a partition of a bucket, and the last stored key listed.

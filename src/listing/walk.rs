@@ -49,9 +49,7 @@ pub enum ListingStep {
     Ask(NodeId, ReplicaList),
     /// Wait for a reply, until this time.
     Wait(Moment),
-    /// The page.
     Done(Listed),
-    /// The listing failed.
     Failed(RequestError),
 }
 
@@ -98,7 +96,6 @@ impl Listing {
         })
     }
 
-    /// The next step.
     pub fn step(&mut self, now: Moment) -> ListingStep {
         while !self.done {
             let missing = self.r().saturating_sub(self.answers.len());

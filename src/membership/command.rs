@@ -13,24 +13,17 @@ pub enum RefusedCommand {
     #[error(
         "{node} was removed, and its id can't be used again: start the node with a new id and an empty disk"
     )]
-    Removed {
-        /// The node.
-        node: NodeId,
-    },
+    Removed { node: NodeId },
     /// The node can still hand its data over.
     #[error(
         "{node} is up, and a removed node takes the writes that it alone has with it: let it leave instead, or stop it and wait until it is shown as down"
     )]
-    Up {
-        /// The node.
-        node: NodeId,
-    },
+    Up { node: NodeId },
     /// The node may only be slow, or cut off from the one that was asked.
     #[error(
         "{node} does not reply, but was heard of {silent_s} s ago, and may be up: if it is lost, try again in {left_s} s, when it counts as down"
     )]
     Silent {
-        /// The node.
         node: NodeId,
         /// The seconds since any node has heard of it.
         silent_s: u64,
@@ -41,10 +34,7 @@ pub enum RefusedCommand {
     #[error(
         "{node} is down, and can't hand its data over: start it first, or give it up with the writes that it alone has"
     )]
-    Down {
-        /// The node.
-        node: NodeId,
-    },
+    Down { node: NodeId },
 }
 
 /// Checks whether a member may be replaced.

@@ -35,11 +35,9 @@ const ROUNDS_PER_PAUSE: u32 = 3;
 /// The parameters of a node's gossip.
 #[derive(Clone, Debug)]
 pub struct GossipOptions {
-    /// This node.
     pub node: NodeId,
     /// The run of its process.
     pub incarnation: IncarnationId,
-    /// Its profile.
     pub profile: Profile,
     /// Addresses of nodes that know the others.
     pub seeds: Vec<String>,
@@ -63,7 +61,6 @@ pub struct Gossip {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{node} is no member: start it with the address of a member as its seed")]
 pub struct UnknownMember {
-    /// The node.
     pub node: NodeId,
 }
 
@@ -92,7 +89,6 @@ impl Gossip {
         gossip
     }
 
-    /// The members.
     pub fn list(&self) -> &MemberList {
         &self.list
     }

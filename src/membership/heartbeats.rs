@@ -31,7 +31,6 @@ pub struct Heartbeats {
     /// a peer that still remembers it.
     heard: Option<Duration>,
     intervals: VecDeque<Duration>,
-    /// Their sum.
     known: Duration,
 }
 
@@ -46,7 +45,6 @@ impl Heartbeats {
         }
     }
 
-    /// The newest heartbeat.
     pub fn newest(&self) -> Beat {
         self.newest
     }

@@ -28,13 +28,11 @@ pub struct MemberList {
 /// The versions of one member as a node knows them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberVersions {
-    /// The member.
     pub node: NodeId,
     /// The newest command of an operator, which is as short as a version.
     pub command: StateCommand,
     /// The version of its newest profile.
     pub profile: Option<ProfileVersion>,
-    /// Its newest heartbeat.
     pub beat: Option<Beat>,
 }
 
@@ -42,7 +40,6 @@ impl MemberList {
     /// Its key among the metadata of a node.
     pub const KEY: &'static [u8] = b"members";
 
-    /// The stored form.
     pub fn to_bytes(&self) -> Bytes {
         encode(&self.iter().collect::<Vec<_>>())
     }

@@ -15,7 +15,6 @@ use crate::store::DiskUsage;
 /// An entry of the member list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
-    /// The node.
     pub node: NodeId,
     /// The newest command of an operator.
     pub command: StateCommand,
@@ -147,9 +146,7 @@ impl PartialOrd for StateCommand {
 /// The profile of a node with its version.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct PublishedProfile {
-    /// The version.
     pub version: ProfileVersion,
-    /// The profile.
     pub profile: Profile,
 }
 
@@ -191,7 +188,6 @@ pub struct ProfileVersion {
 pub struct Life {
     /// Greater than that of every earlier run that a peer remembers.
     pub generation: u64,
-    /// The process.
     pub incarnation: IncarnationId,
 }
 

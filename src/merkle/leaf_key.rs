@@ -19,14 +19,12 @@ const LEN: usize = 6;
 /// Names a leaf of the tree of a slice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LeafKey {
-    /// The slice.
     pub slice: SliceId,
     /// The number of the leaf.
     pub leaf: u16,
 }
 
 impl LeafKey {
-    /// The stored form.
     pub fn to_bytes(self) -> Bytes {
         let mut bytes = BytesMut::with_capacity(LEN);
         self.write(&mut bytes);

@@ -22,7 +22,6 @@ pub(crate) const LEAVES: u16 = 1 << (BITS_PER_LEVEL * LEAF_LEVEL);
 /// A node of the tree of a slice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct TreeNode {
-    /// The slice.
     pub slice: SliceId,
     /// The distance from the root.
     pub level: u8,

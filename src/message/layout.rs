@@ -15,23 +15,19 @@ pub struct LayoutPull;
 /// Tells a node of a new layout, before others hear of it by gossip.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LayoutPush {
-    /// The layout.
     pub state: LayoutState,
 }
 
 /// Asks a member to propose the next epoch for a node that is none. The reply is the one that they agree on.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LayoutPropose {
-    /// The epoch.
     pub epoch: Epoch,
 }
 
 /// Hands the command of an operator to the member that checks all removals, one after the other.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LayoutRemove {
-    /// The lost member.
     pub node: NodeId,
-    /// The command.
     pub removal: Removal,
     /// The time of the cluster when it was sent: one that arrives after its deadline is refused.
     pub sent: WallTime,
@@ -45,10 +41,7 @@ pub enum Removal {
     /// Also with the last copy of some keys.
     WithData,
     /// Like the first, and a new node takes over its partitions.
-    Replace {
-        /// The new node.
-        new: NodeId,
-    },
+    Replace { new: NodeId },
 }
 
 /// Asks a member of the epoch before for its promise to accept nothing older than a ballot.
@@ -56,16 +49,13 @@ pub enum Removal {
 pub struct LayoutPrepare {
     /// The turn of the layout before.
     pub after: Revision,
-    /// The ballot.
     pub ballot: Ballot,
 }
 
 /// Asks it to accept the next epoch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LayoutAccept {
-    /// The epoch.
     pub epoch: Epoch,
-    /// The ballot.
     pub ballot: Ballot,
 }
 

@@ -23,6 +23,5 @@ pub struct MembersPulled {
 /// Sends a peer the entries that its digest lacks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MembersPush {
-    /// The entries.
     pub newer: Vec<Member>,
 }

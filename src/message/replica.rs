@@ -18,20 +18,16 @@ use crate::version::Stamp;
 /// Bucket and key of a record.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Address {
-    /// The bucket.
     pub bucket: BucketId,
-    /// The key.
     pub key: Bytes,
 }
 
 /// Merges records into a replica.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaPut {
-    /// The coordinator's view.
     pub view: View,
     /// The time of the cluster when it was sent: a record that arrives too late is not stored.
     pub sent: WallTime,
-    /// The records.
     pub items: Vec<ReplicaPutItem>,
 }
 
@@ -42,7 +38,6 @@ pub struct ReplicaPutItem {
     pub operation: OperationId,
     /// Bucket and key.
     pub address: Address,
-    /// The encoded record.
     pub record: Bytes,
     /// True if the reply has to wait for the disk, whatever the bucket's durability.
     pub synced: bool,
@@ -69,9 +64,7 @@ pub struct ReplicaStored {
 /// Reads records of a replica.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaGet {
-    /// The coordinator's view.
     pub view: View,
-    /// The reads.
     pub items: Vec<ReplicaGetItem>,
 }
 
@@ -91,7 +84,6 @@ pub struct ReplicaGetItem {
 /// Outcomes of the items of [`ReplicaGet`]s.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaGot {
-    /// The replica's view.
     pub view: View,
     /// One reply per item.
     pub items: Vec<(OperationId, RecordReply)>,
@@ -102,11 +94,9 @@ pub struct ReplicaGot {
 pub struct Forward {
     /// The time of the cluster when it was sent: a write that arrives after its deadline is refused.
     pub sent: WallTime,
-    /// The requests.
     pub items: Vec<ForwardItem>,
 }
 
-/// One forwarded request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ForwardItem {
     /// Id that the reply repeats.
@@ -140,9 +130,7 @@ pub struct ForwardedItem {
 /// Reads the keys of a bucket in one partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaList {
-    /// The bucket.
     pub bucket: BucketId,
-    /// The partition.
     pub partition: u16,
     /// Stored key after which to start; empty: the start of the partition.
     pub after: Bytes,

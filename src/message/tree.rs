@@ -19,7 +19,6 @@ use crate::version::Origin;
 /// Reads the sums and clocks of all slices that the sender owns as well.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TreeRoots {
-    /// The sender.
     pub owner: NodeId,
     /// The age of the sender's store; nothing while it may lack writes.
     pub age: Option<StoreAge>,
@@ -55,14 +54,12 @@ pub struct TreeRootsRead {
 /// Reads the sums of the children of inner nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TreeChildren {
-    /// The nodes.
     pub nodes: Vec<TreeNode>,
 }
 
 /// The sums of the children, in the order of the nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TreeChildrenRead {
-    /// The sums.
     pub sums: Vec<Option<u64>>,
     /// Changes when the node may have lost a record.
     pub origins_digest: u64,
@@ -82,7 +79,6 @@ pub struct RecordsPull {
 /// The records that the sender has of a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeContents {
-    /// The node.
     pub node: TreeNode,
     /// The second half of each record's fingerprint: eight bytes, big-endian, in ascending order. Those of which the
     /// clock says enough are left out.

@@ -18,7 +18,6 @@ pub struct Zones {
 /// So many of these places have to reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Majority {
-    /// The places.
     pub places: Places,
     /// How many of them.
     pub required: u8,

@@ -42,7 +42,6 @@ pub struct ContentsRead {
 /// The records of a node.
 #[derive(Debug)]
 pub struct Contents {
-    /// The node.
     pub node: TreeNode,
     /// Their fingerprints, in order, without those of which the clock says enough.
     pub fingerprints: Vec<u64>,

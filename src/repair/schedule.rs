@@ -51,7 +51,6 @@ pub struct RepairSchedule {
     /// The time between two of them.
     round: Duration,
     peers: BTreeMap<NodeId, OfPeer>,
-    /// The last peer.
     last: Option<NodeId>,
     /// Comparisons that begin without a pause.
     at_once: usize,

@@ -26,7 +26,6 @@ pub struct Scrub {
 /// What a range has shown.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Scrubbed {
-    /// Its contents.
     pub counters: ScrubCounters,
     /// Keys with a corrupt record.
     pub corrupt: Vec<StoredKey>,

@@ -19,9 +19,7 @@ use crate::version::{Attributes, ConflictRule, Context, Dot, Issued, RequestId, 
 pub struct Command<A> {
     /// The sender, which gets the reply.
     pub requester: A,
-    /// The sender's operation.
     pub operation: OperationId,
-    /// The record's key.
     pub key: StoredKey,
     /// The bucket's conflict rule.
     pub rule: ConflictRule,
@@ -29,7 +27,6 @@ pub struct Command<A> {
     pub durability: Durability,
     /// The owner for which this replica stores the record, as a fallback: it gets a hint.
     pub stands_in_for: Option<NodeId>,
-    /// The action.
     pub action: Action,
 }
 
@@ -165,7 +162,6 @@ pub struct ClientWrite {
     pub request: RequestId,
     /// True if the client or a forwarding node may have sent it before.
     pub repeated: bool,
-    /// The client's context.
     pub context: Context,
     /// The value; `None` for a delete.
     pub value: Option<(Bytes, Option<Box<Attributes>>)>,
@@ -196,16 +192,10 @@ pub enum Effect<A> {
     Load {
         /// Id of the load, which comes back with the record.
         ticket: Ticket,
-        /// The record.
         key: StoredKey,
     },
     /// A record is as durable as its bucket requires. Only sent if the replica is observed.
-    Accepted {
-        /// The key.
-        key: StoredKey,
-        /// The whole record.
-        record: Bytes,
-    },
+    Accepted { key: StoredKey, record: Bytes },
     /// A record was found corrupt: tell the coordinator of this shard before the replies. Writes in flight may
     /// have counted it.
     Lost(StoredKey),
@@ -213,9 +203,7 @@ pub enum Effect<A> {
     Reply {
         /// The sender of the command.
         requester: A,
-        /// The sender's operation.
         operation: OperationId,
-        /// The reply.
         reply: ReplicaReply,
     },
 }

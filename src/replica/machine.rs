@@ -132,7 +132,6 @@ impl<A: Clone> Replica<A> {
         self.pipeline.unwritten()
     }
 
-    /// The replica's counters.
     pub fn counters(&self) -> ReplicaCounters {
         let (counters, refused) = (self.policy.counters, self.pipeline.hints_refused());
         ReplicaCounters {

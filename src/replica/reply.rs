@@ -11,7 +11,6 @@ use crate::store::DiskUsage;
 pub enum RecordReply {
     /// The same record as the coordinator.
     Same,
-    /// This encoded record.
     Record(Bytes),
     /// No record.
     Absent,
@@ -60,17 +59,11 @@ pub enum ReplicaError {
     Late {
         /// The age of the message.
         age_ms: u64,
-        /// The longest age.
         life_ms: u64,
     },
     /// The record is too large to send.
     #[error("a record of {len} bytes is over the limit of {limit} between nodes")]
-    RecordTooLarge {
-        /// The record's length.
-        len: u64,
-        /// The limit.
-        limit: u64,
-    },
+    RecordTooLarge { len: u64, limit: u64 },
     /// The received record is malformed.
     #[error("the replica could not decode the record")]
     Malformed,

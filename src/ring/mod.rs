@@ -27,9 +27,7 @@ pub struct Ring {
 /// The location and policy of one key.
 #[derive(Clone, Debug)]
 pub struct Target {
-    /// The policy.
     pub bucket: Arc<Bucket>,
-    /// The client's key.
     pub key: Bytes,
     /// The key on disk.
     pub stored: StoredKey,
@@ -68,7 +66,6 @@ impl Ring {
         self.buckets.insert(bucket.name.clone(), Arc::new(bucket));
     }
 
-    /// The layout.
     pub fn layout(&self) -> &SharedLayout {
         &self.layout
     }
@@ -210,7 +207,6 @@ impl Target {
         self.bucket.quorum(options, owners)
     }
 
-    /// The key's partition.
     pub fn partition(&self) -> PartitionId {
         self.stored.slice().partition
     }

@@ -41,9 +41,7 @@ impl Family {
 /// One change within a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BatchEntry {
-    /// The column family.
     pub family: Family,
-    /// The key.
     pub key: Bytes,
     /// The new value; `None` removes the key.
     pub value: Option<Bytes>,
@@ -63,7 +61,6 @@ pub struct Batch {
 }
 
 impl Batch {
-    /// An empty batch.
     pub fn new() -> Self {
         Self::default()
     }

@@ -21,14 +21,11 @@ const LEN: usize = 12;
 /// A slice that an owner has to compare with the other owners.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct DirtySlice {
-    /// The owner.
     pub owner: NodeId,
-    /// The slice.
     pub slice: SliceId,
 }
 
 impl DirtySlice {
-    /// The stored form.
     pub fn to_bytes(&self) -> Bytes {
         let mut bytes = BytesMut::with_capacity(LEN);
         bytes.put_u8(TAG);

@@ -22,14 +22,12 @@ const PREFIX_LEN: usize = 9;
 /// Names an owner and a record that it has missed. The record itself is in [`super::Family::Objects`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HintKey {
-    /// The owner.
     pub owner: NodeId,
     /// The key of the record.
     pub key: StoredKey,
 }
 
 impl HintKey {
-    /// The stored form.
     pub fn to_bytes(&self) -> Bytes {
         let stored = self.key.as_bytes();
         let mut bytes = BytesMut::with_capacity(PREFIX_LEN + stored.len());

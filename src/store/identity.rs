@@ -17,7 +17,6 @@ pub const STORE_FORMAT: u32 = 5;
 /// The bytes before the checksum.
 const BODY_LEN: usize = 4 + 8 + 8 + 16;
 
-/// The checksum itself.
 const CHECKSUM_LEN: usize = 4;
 
 /// A store, and the node and cluster whose data is in it.
@@ -35,7 +34,6 @@ impl Identity {
     /// Its key in the meta family.
     pub const KEY: &'static [u8] = b"identity";
 
-    /// The stored form.
     pub fn encode(&self) -> Bytes {
         let mut bytes = BytesMut::with_capacity(BODY_LEN + CHECKSUM_LEN);
         bytes.put_u32(STORE_FORMAT);
@@ -94,7 +92,6 @@ pub enum IdentityError {
     AnotherNode {
         /// The owner in the store.
         found: NodeId,
-        /// The requested owner.
         wanted: NodeId,
     },
     /// It holds another cluster's data.
@@ -102,17 +99,11 @@ pub enum IdentityError {
     AnotherCluster {
         /// The owner in the store.
         found: ClusterId,
-        /// The requested owner.
         wanted: ClusterId,
     },
     /// It was written by a version with another format.
     #[error("the store has format {found}, but this version reads only format {supported}")]
-    UnknownFormat {
-        /// The store's.
-        found: u32,
-        /// This version's.
-        supported: u32,
-    },
+    UnknownFormat { found: u32, supported: u32 },
     /// The identity has a wrong length or checksum.
     #[error("the store's identity ({len} bytes) is damaged")]
     Damaged {

@@ -58,9 +58,7 @@ pub struct Submission {
     pub shard: ShardId,
     /// Returned with the completion.
     pub ticket: Ticket,
-    /// The changes.
     pub batch: Batch,
-    /// The requested durability.
     pub durability: Durability,
 }
 
@@ -68,29 +66,18 @@ pub struct Submission {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Completion {
     /// The batch has the requested durability.
-    Committed {
-        /// The submission's ticket.
-        ticket: Ticket,
-    },
+    Committed { ticket: Ticket },
     /// The batch, and with it the store, has failed; nothing submitted later is committed.
-    Failed {
-        /// The submission's ticket.
-        ticket: Ticket,
-        /// The cause.
-        error: StoreError,
-    },
+    Failed { ticket: Ticket, error: StoreError },
     /// A value read from disk.
     Loaded {
-        /// The load's ticket.
         ticket: Ticket,
         /// The value, if there is one.
         value: Result<Option<Bytes>, StoreError>,
     },
     /// A range read from disk.
     RangeLoaded {
-        /// The load's ticket.
         ticket: Ticket,
-        /// The entries read.
         read: Result<RangeRead, StoreError>,
     },
 }
@@ -107,7 +94,6 @@ pub trait CompletionSink: Send + Sync {
 /// The result of a read from memory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Peek {
-    /// The value.
     Found(Bytes),
     /// There is no value.
     Absent,
@@ -173,7 +159,6 @@ pub trait ReplicaStore: Committer {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the store failed to {operation}: {cause}")]
 pub struct StoreError {
-    /// The failed operation.
     pub operation: StoreOperation,
     /// The store's own message, since it names files and system errors.
     pub cause: String,

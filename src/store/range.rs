@@ -7,9 +7,7 @@ use super::Family;
 /// A part of a family, read until one of its limits is reached.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Range {
-    /// The family.
     pub family: Family,
-    /// The first key.
     pub from: Bytes,
     /// The end, exclusive.
     pub until: Bytes,

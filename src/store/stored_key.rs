@@ -18,7 +18,6 @@ const PREFIX_LEN: usize = 15;
 /// The keys of one partition whose buckets have the same n.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct SliceId {
-    /// The partition.
     pub partition: PartitionId,
     /// The number of owners of the keys.
     pub n: u8,
@@ -62,17 +61,14 @@ impl StoredKey {
         KeyHash(u64::from_be_bytes(self.field(3)))
     }
 
-    /// The bucket.
     pub fn bucket(&self) -> BucketId {
         BucketId(u32::from_be_bytes(self.field(11)))
     }
 
-    /// The client's key.
     pub fn key(&self) -> Bytes {
         self.0.slice(PREFIX_LEN..)
     }
 
-    /// The stored form.
     pub fn as_bytes(&self) -> &Bytes {
         &self.0
     }
@@ -108,7 +104,6 @@ impl StoredKey {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("a stored key has at least {PREFIX_LEN} bytes, this one has {len}")]
 pub struct StoredKeyError {
-    /// Their length.
     pub len: usize,
 }
 

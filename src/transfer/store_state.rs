@@ -42,7 +42,6 @@ impl StoreState {
     /// Its key in the family of node metadata.
     pub const KEY: &'static [u8] = b"store-mark";
 
-    /// The stored form.
     pub fn to_bytes(&self) -> Bytes {
         encode(self)
     }

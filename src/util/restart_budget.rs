@@ -17,7 +17,6 @@ use crate::time::Moment;
 pub struct RestartRule {
     /// The most restarts within the window.
     pub restarts_max: u32,
-    /// The window.
     pub window: Duration,
 }
 
@@ -29,7 +28,6 @@ pub struct RestartBudget {
 }
 
 impl RestartBudget {
-    /// A full budget.
     pub fn new(rule: RestartRule) -> Self {
         let recent = VecDeque::new();
         Self { rule, recent }

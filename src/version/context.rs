@@ -30,9 +30,7 @@ const REST_LEN: usize = 24;
 /// The dots that a client has seen, and the greatest stamp among them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Context {
-    /// The dots.
     pub history: History,
-    /// The stamp.
     pub stamp: Stamp,
     /// Ids that a write with this context adds to the ghosts, beside those of the versions it replaces:
     /// the ghosts that the client has seen, and the ids of retried writes among the dots. After a read of a

@@ -15,7 +15,6 @@ pub struct History {
 }
 
 impl History {
-    /// The empty set.
     pub fn new() -> Self {
         Self::default()
     }

@@ -23,7 +23,6 @@ pub struct Version {
     pub request: RequestId,
     /// Time of the write for last-writer-wins; zero elsewhere.
     pub stamp: Stamp,
-    /// The value.
     pub value: Value,
     pub extras: Extras,
 }
@@ -68,14 +67,11 @@ impl Version {
 /// A live value, or the tombstone of a last-writer-wins delete, which has to outlive older writes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Value {
-    /// A value.
     Live {
         /// Its bytes.
         bytes: Bytes,
-        /// Its attributes.
         attributes: Option<Box<Attributes>>,
     },
-    /// A delete.
     Tombstone,
 }
 

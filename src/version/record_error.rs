@@ -14,10 +14,7 @@ pub enum RecordError {
     },
     /// Unsupported format.
     #[error("record format {format} is unknown, only {FORMAT} is supported")]
-    UnknownFormat {
-        /// The format's number.
-        format: u8,
-    },
+    UnknownFormat { format: u8 },
     /// The bytes have changed since they were written.
     #[error("checksum mismatch: stored {stored:08x}, computed {computed:08x}")]
     Checksum {
@@ -28,10 +25,7 @@ pub enum RecordError {
     },
     /// Unsupported kind of version.
     #[error("version tag {tag} is unknown")]
-    UnknownTag {
-        /// The tag.
-        tag: u64,
-    },
+    UnknownTag { tag: u64 },
     /// The ghosts are not a list of short ids.
     #[error(
         "invalid ghosts: {len} bytes, expected 8 for each of at most {DEDUP_IDS_MAX}, and 24 for each retried one"
@@ -45,7 +39,6 @@ pub enum RecordError {
     Malformed {
         /// Length of the record in bytes.
         len: usize,
-        /// The decoder's error.
         cause: String,
     },
 }

@@ -17,15 +17,15 @@ mod state;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
-
-pub use image::Image;
-
-use self::state::{Load, State, Wanted};
 use cartwheel::node::ShardId;
 use cartwheel::store::{
     Committer, CompletionSink, Delivery, Family, Identity, IdentityError, Peek, Range,
     ReplicaStore, StoreError, StoreOperation, Submission, Ticket,
 };
+
+use self::state::{Load, State, Wanted};
+
+pub use image::Image;
 
 /// The trigger of a batch's steps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,7 +44,6 @@ pub struct MemoryStore {
 }
 
 impl MemoryStore {
-    /// An empty store.
     pub fn new(mode: MemoryMode) -> Self {
         let state = Mutex::new(State::new(mode));
         Self { state }

@@ -7,12 +7,10 @@ use std::process::{Command, Stdio};
 
 use crate::child;
 
-/// A completed call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Call {
     /// Its name: `write`, `fdatasync`, …
     pub name: String,
-    /// Its file.
     pub file: String,
     /// Its result, `0` or `-1 EIO (Input/output error) (INJECTED)` for example.
     pub answer: String,

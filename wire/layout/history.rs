@@ -7,7 +7,6 @@ use crate::node::NodeId;
 /// The commit of an epoch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EpochRecord {
-    /// The epoch.
     pub epoch: u64,
     /// The time of the commit, in milliseconds since 1970, by the clock of the node that took it.
     pub committed_ms: u64,
@@ -23,37 +22,15 @@ pub struct EpochRecord {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MemberEvent {
     /// It became a member.
-    Joined {
-        /// The node.
-        node: NodeId,
-    },
+    Joined { node: NodeId },
     /// It is no member any more.
-    Left {
-        /// The node.
-        node: NodeId,
-    },
+    Left { node: NodeId },
     /// The members went on without it, since it was lost for good.
-    Lost {
-        /// The node.
-        node: NodeId,
-    },
+    Lost { node: NodeId },
     /// The change to an epoch was cancelled, and the members before it own the data again.
-    Cancelled {
-        /// The cancelled epoch.
-        epoch: u64,
-    },
+    Cancelled { epoch: u64 },
     /// It got another capacity.
-    Capacity {
-        /// The node.
-        node: NodeId,
-        /// The new one.
-        capacity: u32,
-    },
+    Capacity { node: NodeId, capacity: u32 },
     /// It got another zone.
-    Zone {
-        /// The node.
-        node: NodeId,
-        /// The new one.
-        zone: String,
-    },
+    Zone { node: NodeId, zone: String },
 }

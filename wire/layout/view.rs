@@ -92,7 +92,6 @@ impl TryFrom<u8> for Phase {
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 pub struct View {
-    /// The layout's epoch.
     pub epoch: u64,
     /// The phase of the change to it.
     pub phase: Phase,

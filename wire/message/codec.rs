@@ -47,6 +47,5 @@ pub struct DecodeError {
     pub kind: Kind,
     /// Length of the body.
     pub len: usize,
-    /// The decoder's error.
     pub cause: String,
 }

@@ -26,7 +26,6 @@ pub const HEADER_LEN: usize = LENGTH_LEN + 16;
 pub struct Flags(pub u8);
 
 impl Flags {
-    /// A request.
     pub const REQUEST: Self = Self(0);
     /// A request that was sent before, or may have been, with the same bytes.
     pub const REPEATED: Self = Self(16);
@@ -219,18 +218,10 @@ fn field<const LEN: usize>(bytes: &[u8], at: usize) -> [u8; LEN] {
 pub enum FrameError {
     /// The length is over the limit.
     #[error("a frame of {length} bytes is over the limit of {limit}")]
-    TooLong {
-        /// The announced length.
-        length: u32,
-        /// The receiver's limit.
-        limit: u32,
-    },
+    TooLong { length: u32, limit: u32 },
     /// The length is less than that of a header.
     #[error("a frame of {length} bytes is shorter than its header of 16")]
-    TooShort {
-        /// The announced length.
-        length: usize,
-    },
+    TooShort { length: usize },
     /// Another version of the protocol.
     #[error("protocol version {version} is not supported, only {FRAME_VERSION}")]
     UnknownVersion {

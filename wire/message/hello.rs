@@ -38,7 +38,6 @@ pub struct Hello {
     /// The expected cluster; a client may omit it.
     #[serde(with = "serde_bytes")]
     pub cluster: Option<Vec<u8>>,
-    /// The sender.
     pub peer_kind: PeerKind,
     /// Reserved for authentication; empty today.
     #[serde(with = "serde_bytes")]
@@ -52,9 +51,7 @@ pub enum PeerKind {
     Client(String),
     /// A node of the cluster.
     Node {
-        /// Its id.
         node: NodeId,
-        /// Its store.
         store: StoreId,
         /// Its incarnation, which distinguishes two live processes with one node id.
         incarnation: IncarnationId,
@@ -76,14 +73,10 @@ pub enum PeerKind {
 pub struct Welcome {
     /// The protocol version of this connection: the newest that both sides speak.
     pub version: u16,
-    /// The cluster.
     #[serde(with = "serde_bytes")]
     pub cluster: Vec<u8>,
-    /// The replying node.
     pub node: NodeId,
-    /// Its store.
     pub store: StoreId,
-    /// Its incarnation.
     pub incarnation: IncarnationId,
     /// Requests in flight on this connection before the node stops reading.
     pub credits: u32,

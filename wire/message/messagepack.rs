@@ -24,7 +24,6 @@ pub fn read<'body, T: Deserialize<'body>>(body: &'body [u8]) -> Result<T, Malfor
 /// Bytes that do not decode as the expected type.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Malformed {
-    /// The decoder's error.
     pub cause: String,
 }
 

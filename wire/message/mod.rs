@@ -28,7 +28,6 @@ pub use table::{Access, Kind, Path, Sender, TABLE, TableEntry};
 pub trait Message: Serialize + DeserializeOwned {
     /// Its number in the table.
     const KIND: Kind;
-    /// Its reply.
     type Reply: Serialize + DeserializeOwned;
 }
 

@@ -7,7 +7,6 @@ use crate::node::{IncarnationId, StoreId};
 /// A moment in the life of a store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoreAge {
-    /// The store.
     pub store: StoreId,
     /// The number of the start of its node.
     pub start: u64,

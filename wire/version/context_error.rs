@@ -18,15 +18,11 @@ pub enum ContextError {
     TooLong {
         /// Length in bytes.
         len: u64,
-        /// The limit.
         limit: u64,
     },
     /// Unsupported format.
     #[error("context format {format} is unknown")]
-    UnknownFormat {
-        /// The format's number.
-        format: u8,
-    },
+    UnknownFormat { format: u8 },
     /// The signature does not match, or the body is malformed.
     #[error("the signature does not match this cluster and key")]
     Seal,

@@ -14,7 +14,6 @@ impl Stamp {
     /// The least stamp; versions in siblings buckets have it.
     pub const ZERO: Self = Self(0);
 
-    /// Its physical part.
     pub fn time(self) -> WallTime {
         WallTime(self.0 >> 16)
     }

@@ -13,9 +13,7 @@ use crate::version::History;
 /// A tombstone in the store of an owner.
 #[derive(Debug)]
 pub struct KeptTombstone {
-    /// The owner.
     pub node: NodeId,
-    /// The other owners.
     pub others: Vec<NodeId>,
     /// The slice of its key.
     pub slice: SliceId,

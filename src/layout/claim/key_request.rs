@@ -14,7 +14,6 @@ const PARTITIONS_MAX: usize = 1 << 16;
 /// A member that may own partitions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Candidate {
-    /// The node.
     pub node: NodeId,
     /// Its share of all places in relation to other nodes, in any unit. One with 0 owns nothing: it is
     /// about to leave.
@@ -62,10 +61,7 @@ pub enum ClaimError {
     },
     /// A node stands twice among the candidates.
     #[error("{node} is named twice: each node has one capacity and one zone")]
-    Duplicate {
-        /// The node.
-        node: NodeId,
-    },
+    Duplicate { node: NodeId },
     /// There are more candidates than a layout can have.
     #[error("{candidates} nodes: a cluster has at most {MEMBERS_MAX}")]
     TooManyNodes {

@@ -123,7 +123,6 @@ impl<V: Value> Proposal<V> {
         }
     }
 
-    /// The ballot.
     pub fn ballot(&self) -> Ballot {
         self.ballot
     }

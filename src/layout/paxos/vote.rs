@@ -17,9 +17,7 @@ pub struct Vote<V> {
 /// A value, and the ballot at which a voter accepted it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Accepted<V> {
-    /// The ballot.
     pub ballot: Ballot,
-    /// The value.
     pub value: V,
 }
 

@@ -10,7 +10,6 @@ use crate::store::SliceId;
 
 const MEMBERS: u64 = 3;
 
-/// The client's timeout.
 const WAIT: Duration = Duration::from_secs(5);
 
 /// The stored keys of each owner, and whether they are live.

@@ -15,9 +15,7 @@ pub struct BucketCreate {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BucketList {}
 
-/// One bucket.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BucketDescription {
-    /// The policy.
     pub bucket: Bucket,
 }

@@ -14,16 +14,13 @@ pub struct Cluster {}
 /// A change of one member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberChange {
-    /// The node.
     pub node: NodeId,
-    /// Its new state.
     pub state: MemberState,
 }
 
 /// Stages a change for the next layout. The reply shows the members afterwards.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LayoutStage {
-    /// The change.
     pub change: StagedChange,
 }
 
@@ -32,32 +29,21 @@ pub struct LayoutStage {
 pub enum StagedChange {
     /// A node gets another share of the data, whatever its configuration says.
     Capacity {
-        /// The node.
         node: NodeId,
         /// Its share, relative to the other members.
         capacity: u32,
     },
     /// A node is in another zone, whatever its configuration says.
-    Zone {
-        /// The node.
-        node: NodeId,
-        /// The zone.
-        zone: String,
-    },
+    Zone { node: NodeId, zone: String },
     /// A new node takes over the partitions of a member.
     Replace {
-        /// The member.
         old: NodeId,
-        /// The new node.
         new: NodeId,
         /// Whether the member never comes back: the writes that it alone has are given up.
         is_lost: bool,
     },
     /// A lost member is removed, although it has the last copy of some keys.
-    RemoveWithData {
-        /// The member.
-        node: NodeId,
-    },
+    RemoveWithData { node: NodeId },
     /// All changes since the last layout are dropped, except for removed members.
     Clear,
 }
@@ -84,7 +70,6 @@ pub struct ClusterDescription {
 /// One node of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterMember {
-    /// The node.
     pub node: NodeId,
     /// What operators have decided.
     pub state: MemberState,
@@ -133,7 +118,6 @@ pub struct LayoutCommit {
 /// What a layout changes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlannedLayout {
-    /// Its epoch.
     pub epoch: u64,
     /// The partitions, each of which has n owners.
     pub partitions: u32,
@@ -162,7 +146,6 @@ pub enum PlanWarning {
     },
     /// A node gets over a tenth more than its capacity asks for, since owners are in different nodes and zones.
     Unbalanced {
-        /// The node.
         node: NodeId,
         /// The partitions that it will own.
         partitions: u32,
@@ -174,7 +157,6 @@ pub enum PlanWarning {
 /// The partitions of one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberShare {
-    /// The node.
     pub node: NodeId,
     /// Those that it owns now.
     pub before: u32,

@@ -14,7 +14,6 @@ pub struct Counters {}
 /// What a node has counted since its start, and its hints and peers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CountersDescription {
-    /// The node.
     pub node: NodeId,
     /// The counters of its coordinators.
     pub coordinators: CoordinatorCounters,

@@ -58,9 +58,7 @@ impl QuorumOptions {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(remote = "Self")]
 pub struct Get {
-    /// The bucket's name.
     pub bucket: String,
-    /// The key.
     pub key: Bytes,
     /// Context that the reply has to cover, or empty.
     pub context: Bytes,
@@ -72,7 +70,6 @@ pub struct Get {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(remote = "Self")]
 pub struct Sibling {
-    /// The value.
     pub value: Bytes,
     /// Its content type and metadata, if it was written with any.
     pub attributes: Option<Box<Attributes>>,
@@ -82,7 +79,6 @@ pub struct Sibling {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(remote = "Self")]
 pub struct Got {
-    /// The siblings.
     pub values: Vec<Sibling>,
     /// Context for the next write of the key.
     pub context: Bytes,
@@ -97,11 +93,8 @@ pub struct Got {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(remote = "Self")]
 pub struct Put {
-    /// The bucket's name.
     pub bucket: String,
-    /// The key.
     pub key: Bytes,
-    /// The value.
     pub value: Bytes,
     /// Context of the values to replace, from an earlier reply; empty: none.
     pub context: Bytes,
@@ -130,9 +123,7 @@ pub struct PutDone {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(remote = "Self")]
 pub struct Delete {
-    /// The bucket's name.
     pub bucket: String,
-    /// The key.
     pub key: Bytes,
     /// Context of the values to delete, from an earlier reply; empty only under last-writer-wins.
     pub context: Bytes,
@@ -159,7 +150,6 @@ pub struct Deleted {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(remote = "Self")]
 pub struct GetBatch {
-    /// The reads.
     pub items: Vec<Get>,
 }
 
@@ -167,7 +157,6 @@ pub struct GetBatch {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(remote = "Self")]
 pub struct PutBatch {
-    /// The writes.
     pub items: Vec<Put>,
 }
 
@@ -175,7 +164,6 @@ pub struct PutBatch {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(remote = "Self")]
 pub struct DeleteBatch {
-    /// The deletes.
     pub items: Vec<Delete>,
 }
 

@@ -32,7 +32,6 @@ pub enum RequestError {
     Malformed {
         /// Kind of the frame.
         kind: u16,
-        /// The decoder's error.
         cause: String,
     },
     /// A frame that violates the protocol; the connection is closed after this error.
@@ -62,40 +61,21 @@ pub enum RequestError {
     },
     /// No bucket has that name.
     #[error("there is no bucket named {name:?}")]
-    UnknownBucket {
-        /// The requested name.
-        name: String,
-    },
+    UnknownBucket { name: String },
     /// The key is over the bucket's limit, or empty.
     #[error("a key of {len} bytes is outside the limits of 1 to {limit}")]
-    KeyLength {
-        /// The key's length.
-        len: u64,
-        /// The bucket's limit.
-        limit: u64,
-    },
+    KeyLength { len: u64, limit: u64 },
     /// The value is over the bucket's limit.
     #[error("a value of {len} bytes is over the limit of {limit}")]
-    ValueTooLarge {
-        /// The value's length.
-        len: u64,
-        /// The bucket's limit.
-        limit: u64,
-    },
+    ValueTooLarge { len: u64, limit: u64 },
     /// Content type and metadata are over the limit.
     #[error("attributes of {len} bytes are over the limit of {limit}")]
-    AttributesTooLarge {
-        /// Their length together.
-        len: u64,
-        /// The limit.
-        limit: u64,
-    },
+    AttributesTooLarge { len: u64, limit: u64 },
     /// The batch has too many items.
     #[error("a batch of {items} items is over the limit of {limit}")]
     BatchTooLong {
         /// Number of items.
         items: u64,
-        /// The limit.
         limit: u64,
     },
     /// The reply would not fit a frame: the batch requests too much.
@@ -103,7 +83,6 @@ pub enum RequestError {
     AnswerTooLarge {
         /// Length of the reply with this item.
         len: u64,
-        /// The limit.
         limit: u64,
     },
     /// The request needs a call to another node that is over the limit of a message between nodes.
@@ -111,7 +90,6 @@ pub enum RequestError {
     CallTooLarge {
         /// Length of the call.
         len: u64,
-        /// The limit.
         limit: u64,
     },
     /// A quorum number over the number of the key's owners.
@@ -119,7 +97,6 @@ pub enum RequestError {
     BadQuorum {
         /// Name of the number.
         name: String,
-        /// Its requested value.
         wanted: u8,
         /// The number of owners.
         n: u8,
@@ -140,11 +117,9 @@ pub enum RequestError {
     TooManySiblings {
         /// Siblings after the put.
         siblings: u64,
-        /// Their limit.
         siblings_max: u64,
         /// Bytes after the put.
         bytes: u64,
-        /// Their limit.
         bytes_max: u64,
         /// The existing siblings, or as many of them as fit a reply.
         values: Vec<Sibling>,
@@ -159,7 +134,6 @@ pub enum RequestError {
     RecordTooLarge {
         /// Number of siblings.
         siblings: u64,
-        /// Their size.
         bytes: u64,
         /// The limit of a reply.
         bytes_max: u64,
@@ -176,10 +150,7 @@ pub enum RequestError {
     },
     /// All connections are in use: a new one was refused, or an idle one was closed for another.
     #[error("all {limit} client connections of the node are in use: try another node")]
-    TooManyConnections {
-        /// The node's limit.
-        limit: u64,
-    },
+    TooManyConnections { limit: u64 },
     /// The coordinator's disk is full, or those of so many owners that the put can't get its quorum.
     #[error(
         "the disk of {node} is full: {free_bytes} bytes are free, and puts stop below {reserve_bytes}"
@@ -189,17 +160,11 @@ pub enum RequestError {
         node: NodeId,
         /// Its free space; of another node than the coordinator, when that last passed a watermark.
         free_bytes: u64,
-        /// Its reserve.
         reserve_bytes: u64,
     },
     /// The clock is too far off for this node to stamp last-writer-wins versions, or to forward a write.
     #[error("this node's clock is {offset_ms} ms off, over the limit of {limit_ms}")]
-    ClockOff {
-        /// The offset.
-        offset_ms: u64,
-        /// The limit.
-        limit_ms: u64,
-    },
+    ClockOff { offset_ms: u64, limit_ms: u64 },
     /// The stamp of a write is too far from the time of the cluster: the attempt was held up, or the client's estimate is
     /// wrong. A client that still waits stamps the write again.
     #[error("the write is stamped {offset_ms} ms from the time of the cluster: stamp it again")]
@@ -211,18 +176,12 @@ pub enum RequestError {
     },
     /// The node does not serve yet, or no longer.
     #[error("{node} is not serving: {cause}")]
-    NotServing {
-        /// The node.
-        node: NodeId,
-        /// The reason.
-        cause: String,
-    },
+    NotServing { node: NodeId, cause: String },
     /// Another live process has the node's id, and replies at the address of the member.
     #[error(
         "{node} is running twice: {serving} is accepted, {refused} is refused; stop one of them, and give a new node its own id"
     )]
     DuplicateNode {
-        /// The node.
         node: NodeId,
         /// Address for nodes of the accepted process.
         serving: String,
@@ -234,7 +193,6 @@ pub enum RequestError {
         "{node} was declared lost, and {by} has gone on without it: it keeps its data, and never serves again; start a new node with a new id and an empty directory"
     )]
     ForceRemoved {
-        /// The node.
         node: NodeId,
         /// The member that says so.
         by: NodeId,
@@ -246,10 +204,7 @@ pub enum RequestError {
     SettingDiffers(#[from] SettingConflict),
     /// The replica could not take part; it stored nothing.
     #[error("{node} did not store the record")]
-    NotStored {
-        /// The node.
-        node: NodeId,
-    },
+    NotStored { node: NodeId },
     /// Too few owners are up; nothing was sent to any.
     #[error("quorum unreachable: {required} required, and {up} of {owners} owners are up")]
     OwnersDown {
@@ -310,18 +265,10 @@ pub enum RequestError {
     },
     /// The store of the coordinator has failed.
     #[error("the store of {node} failed: {cause}")]
-    StoreFailed {
-        /// The node.
-        node: NodeId,
-        /// The store's error.
-        cause: String,
-    },
+    StoreFailed { node: NodeId, cause: String },
     /// A bucket of that name exists with another policy.
     #[error("a bucket named {name:?} exists already")]
-    BucketExists {
-        /// The name.
-        name: String,
-    },
+    BucketExists { name: String },
     /// The bucket policy is invalid.
     #[error("invalid bucket policy: {cause}")]
     BadBucket {
@@ -336,18 +283,10 @@ pub enum RequestError {
     },
     /// The shard or handler with the request was restarted.
     #[error("{node} restarted the shard that held the request")]
-    Restarted {
-        /// The node.
-        node: NodeId,
-    },
+    Restarted { node: NodeId },
     /// An extension failed over the request, or restarted before its reply.
     #[error("extension {extension} of {node} failed before its reply, and restarts")]
-    CallLost {
-        /// The node.
-        node: NodeId,
-        /// The extension.
-        extension: String,
-    },
+    CallLost { node: NodeId, extension: String },
     /// An error of a newer node, whose details this version can't decode.
     #[error("{message}")]
     Other { kind: ErrorKind, message: String },

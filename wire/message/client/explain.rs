@@ -12,9 +12,7 @@ pub struct Explain {
     pub coordinator: NodeId,
     /// The node that received the request, if it was another.
     pub forwarded_by: Option<NodeId>,
-    /// The key's partition.
     pub partition: u16,
-    /// The layout's epoch.
     pub epoch: u64,
     /// The owners in order of preference.
     pub owners: Vec<NodeId>,
@@ -29,9 +27,7 @@ pub struct Explain {
 pub struct ExplainEvent {
     /// Microseconds since the coordinator received the request.
     pub at_us: u64,
-    /// The node involved.
     pub node: NodeId,
-    /// The event.
     pub step: ExplainStep,
 }
 

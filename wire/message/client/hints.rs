@@ -11,7 +11,6 @@ pub struct Hints {}
 /// The hints that a node keeps for others.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HintsDescription {
-    /// The node.
     pub node: NodeId,
     /// Milliseconds since the hints were counted; `None` until the first count after a start.
     pub counted_ms: Option<u64>,
@@ -22,7 +21,6 @@ pub struct HintsDescription {
 /// The hints for one owner.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HintsForOwner {
-    /// The owner.
     pub owner: NodeId,
     /// Records that it has missed.
     pub hints: u64,

@@ -9,7 +9,6 @@ use crate::message::extensible::extensible;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(remote = "Self")]
 pub struct List {
-    /// The bucket's name.
     pub bucket: String,
     /// End of the last page; empty: from the start.
     pub cursor: Bytes,
@@ -22,7 +21,6 @@ pub struct List {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(remote = "Self")]
 pub struct Listed {
-    /// The keys.
     pub keys: Vec<Bytes>,
     /// Start of the next page; empty: this was the last.
     pub next: Bytes,

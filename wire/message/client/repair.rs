@@ -17,7 +17,6 @@ pub struct RepairNow {}
 /// The comparisons of a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RepairDescription {
-    /// The node.
     pub node: NodeId,
     /// Whether the job `repair` is paused.
     pub is_paused: bool,
@@ -36,7 +35,6 @@ pub struct RepairDescription {
 /// What the comparisons of one owner have proven of a slice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SliceProof {
-    /// The partition.
     pub partition: u16,
     /// The n of its buckets.
     pub n: u8,
@@ -50,7 +48,6 @@ pub struct SliceProof {
 /// The comparisons with one peer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PeerRepair {
-    /// The peer.
     pub peer: NodeId,
     /// Milliseconds since the start of the last one that was complete: the node has everything that the
     /// peer had then. `None` if there was none since the node's start.

@@ -14,17 +14,13 @@ pub struct Status {}
 /// The status of a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StatusDescription {
-    /// The node.
     pub node: NodeId,
-    /// Its store.
     pub store: StoreId,
     /// The version of the program.
     pub version: String,
     /// The cluster, in hex.
     pub cluster: String,
-    /// The layout's epoch.
     pub epoch: u64,
-    /// The process id.
     pub process_id: u32,
     /// User and system time of the whole process, in microseconds.
     pub cpu_us: u64,
@@ -62,7 +58,6 @@ pub struct ClockStatus {
 /// The status of a shard.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShardStatus {
-    /// The shard.
     pub shard: u16,
     /// Milliseconds since its coordinator reported these figures: a shard that is blocked reports none.
     pub reported_ms: u64,
@@ -87,7 +82,6 @@ pub struct ShardStatus {
 /// A peer as seen from the replying node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PeerStatus {
-    /// The peer.
     pub node: NodeId,
     /// Its address for nodes.
     pub bridge: String,
@@ -110,11 +104,9 @@ pub struct PeerStatus {
 /// The status of an extension.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExtensionStatus {
-    /// Its name.
     pub name: String,
     /// Restarts since the node started.
     pub restarts: u64,
-    /// Its state.
     pub state: ExtensionState,
 }
 
@@ -129,14 +121,10 @@ pub enum ExtensionState {
     BackingOff {
         /// The whole delay before the restart.
         delay_ms: u64,
-        /// The last failure.
         cause: String,
     },
     /// It has failed too often and does not restart before the node does.
-    Ended {
-        /// The last failure.
-        cause: String,
-    },
+    Ended { cause: String },
 }
 
 /// Requests members and ownership.
@@ -146,7 +134,6 @@ pub struct Ring {}
 /// Members and ownership.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RingDescription {
-    /// The layout's epoch.
     pub epoch: u64,
     /// The number of partitions.
     pub partitions: u32,
@@ -156,10 +143,8 @@ pub struct RingDescription {
     pub owners: Vec<Vec<NodeId>>,
 }
 
-/// One member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberDescription {
-    /// The node.
     pub node: NodeId,
     /// Its address for clients.
     pub client: String,
@@ -172,9 +157,7 @@ pub struct MemberDescription {
 /// Requests the owners of a key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Locate {
-    /// The bucket's name.
     pub bucket: String,
-    /// The key.
     pub key: Bytes,
 }
 
@@ -183,7 +166,6 @@ pub struct Locate {
 pub struct Located {
     /// The hash of bucket id and key.
     pub hash: u64,
-    /// The partition.
     pub partition: u16,
     /// The owners in order of preference.
     pub owners: Vec<MemberDescription>,

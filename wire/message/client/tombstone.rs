@@ -9,16 +9,13 @@ use crate::version::Dot;
 /// Requests what the tombstone of a key waits for on one node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tombstone {
-    /// The bucket's name.
     pub bucket: String,
-    /// The key.
     pub key: Bytes,
 }
 
 /// The tombstone of a key on one node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TombstoneDescription {
-    /// The node.
     pub node: NodeId,
     /// What has to happen next; empty if the node has no tombstone of the key, or is no owner.
     pub waits_for: Vec<TombstoneWait>,
@@ -29,7 +26,6 @@ pub struct TombstoneDescription {
 pub enum TombstoneWait {
     /// The last clock that an owner has reported is below a dot of the record.
     Clock {
-        /// The owner.
         owner: NodeId,
         /// The first such dot.
         dot: Dot,
@@ -42,15 +38,9 @@ pub enum TombstoneWait {
         left_ms: u64,
     },
     /// A node holds records of the slice in place of an owner.
-    Fallback {
-        /// That node.
-        node: NodeId,
-    },
+    Fallback { node: NodeId },
     /// The next complete comparison with a peer.
-    Exchange {
-        /// The peer.
-        peer: NodeId,
-    },
+    Exchange { peer: NodeId },
     /// Nothing needs it: the scrub removes it when it comes to the key.
     Scrub,
 }
