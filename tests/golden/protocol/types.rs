@@ -14,7 +14,7 @@ use cartwheel::listing::CursorError;
 use cartwheel::membership::MemberState;
 use cartwheel::message::client::{
     BucketCreate, BucketDescription, BucketList, ClockStatus, Cluster, ClusterDescription,
-    ClusterMember, Counters, CountersDescription, Delete, DeleteBatch, Deleted, Explain,
+    ClusterMember, Counters, CountersDescription, Delete, DeleteBatch, Deleted, ErrorKind, Explain,
     ExplainEvent, ExplainStep, ExtensionState, ExtensionStatus, Founding, FoundingDescription, Get,
     GetBatch, Got, Hints, HintsDescription, HintsForOwner, JobChange, JobDescription, JobKind,
     JobState, Jobs, JobsChange, JobsDescription, LayoutCancel, LayoutCommit, LayoutHistory,
@@ -24,7 +24,7 @@ use cartwheel::message::client::{
     Ring, RingDescription, ShardStatus, Sibling, SliceProof, StagedChange, Status,
     StatusDescription, Tombstone, TombstoneDescription, TombstoneWait,
 };
-use cartwheel::message::hello::{Hello, PeerKind, RebuildState, Welcome};
+use cartwheel::message::hello::{Hello, PeerKind, RebuildState, VersionRange, Welcome};
 use cartwheel::message::{Kind, TABLE};
 use cartwheel::store::{DiskUsage, StoreAge};
 use cartwheel::version::{Attributes, ConflictRule, ContextError, Dot, Issued};
