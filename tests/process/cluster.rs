@@ -11,6 +11,7 @@ use tokio::process::{Child, Command};
 use tokio::time::sleep;
 
 use crate::{command, dev, ports};
+use cartwheel_harness::ProcessCluster;
 
 const NODES: u16 = 3;
 
@@ -19,9 +20,9 @@ const START_WAIT: Duration = Duration::from_secs(60);
 
 /// Three nodes and their data, gone at the end of the test.
 pub struct Cluster {
+    // Before the directory, so that the processes end first.
+    nodes: ProcessCluster,
     pub data: TempDir,
-    port: u16,
-    processes: Vec<Option<Child>>,
 }
 
 impl Cluster {
@@ -50,22 +51,25 @@ impl Cluster {
 
     /// Three nodes that are not started.
     pub fn planned() -> Self {
-        let cluster = Self {
-            data: directory(),
-            port: ports::block(NODES),
-            processes: (0..NODES).map(|_| None).collect(),
-        };
-        for node in 1..=NODES {
-            std::fs::write(cluster.config(node), cluster.settings(node)).unwrap();
-        }
-        cluster
+        let (data, port) = (directory(), ports::block(NODES));
+        let addresses = Box::new(move |node: u64| {
+            let client = u64::from(port) + 10 * (node - 1);
+            (
+                format!("127.0.0.1:{client}"),
+                format!("127.0.0.1:{}", client + 1),
+            )
+        });
+        let program = Path::new(env!("CARGO_BIN_EXE_cartwheel"));
+        let nodes = ProcessCluster::new(program, data.path(), port.into(), NODES.into(), addresses)
+            .unwrap();
+        Self { nodes, data }
     }
 
     /// Starts a fourth node, which is no founding member. It is told of its bridge if that is not the planned one.
     pub fn start_new_node(&mut self, bridge: Option<&str>) {
         let node = NODES + 1;
-        std::fs::write(self.config(node), self.settings(node)).unwrap();
-        self.processes.resize_with(usize::from(node), || None);
+        self.nodes.configure(node.into()).unwrap();
+
         let planned = self.bridge(node);
         let bridge = bridge.unwrap_or(&planned);
         let told = ["env".to_owned(), format!("CARTWHEEL_NODE__BRIDGE={bridge}")];
@@ -74,13 +78,12 @@ impl Cluster {
 
     /// Configures a fourth node that knows nothing of the cluster but its secret.
     pub fn plan_node_without_members(&mut self) {
-        let (node, secret) = (NODES + 1, self.port);
+        let (node, secret) = (NODES + 1, self.nodes.id);
         let (client, bridge, data) = (self.endpoint(node), self.bridge(node), self.data_dir(node));
         let own =
             format!("id = {node}\nclient = {client:?}\nbridge = {bridge:?}\ndata_dir = {data:?}");
         let settings = format!("[node]\n{own}\n[cluster]\nsecret = \"{secret:032x}\"\n");
         std::fs::write(self.config(node), settings).unwrap();
-        self.processes.resize_with(usize::from(node), || None);
     }
 
     /// Starts a node, without waiting for it.
@@ -90,67 +93,56 @@ impl Cluster {
 
     /// Starts a node with more arguments.
     pub fn start_node_with(&mut self, node: u16, arguments: &[&str]) {
-        let log = self.log(node);
-        let mut process = command::program();
-        process.arg("serve").arg("--config").arg(self.config(node));
-        process.args(arguments);
-        process.stdout(Stdio::null()).stderr(log);
-        self.processes[usize::from(node - 1)] = Some(process.spawn().unwrap());
+        self.nodes.start(node.into(), &[], arguments).unwrap();
     }
 
     /// Starts a node behind what it is to be run by, with its records in another directory.
     pub fn start_node_behind(&mut self, node: u16, fence: &[String], data: &Path) {
-        let log = self.log(node);
-        let mut process = command::behind(fence);
-        process.arg("serve").arg("--config").arg(self.config(node));
-        process.arg("--data").arg(data);
-        process.stdout(Stdio::null()).stderr(log);
-        self.processes[usize::from(node - 1)] = Some(process.spawn().unwrap());
+        let data = ["--data", data.to_str().unwrap()];
+        self.nodes.start(node.into(), fence, &data).unwrap();
     }
 
     /// Ends a node's process at once: kill -9.
     pub async fn kill(&mut self, node: u16) {
-        let process = self.processes[usize::from(node - 1)].take();
-        process.unwrap().kill().await.unwrap();
+        self.nodes.kill(&[node.into()]).unwrap();
     }
 
     /// Sends a node's process a signal, by its name without `SIG`.
     pub async fn signal(&self, node: u16, signal: &str) {
-        let process = self.processes[usize::from(node - 1)].as_ref().unwrap();
-        let id = process.id().unwrap().to_string();
+        let id = self.nodes.process_id(node.into()).unwrap().to_string();
         let kill = Command::new("kill").args(["-s", signal, &id]).status();
         assert!(kill.await.unwrap().success());
     }
 
     /// Stops a node as Ctrl-C does, and gives its exit code.
     pub async fn interrupt(&mut self, node: u16) -> Option<i32> {
-        let mut process = self.processes[usize::from(node - 1)].take().unwrap();
-        dev::interrupt(&process).await;
-        process.wait().await.unwrap().code()
+        self.signal(node, "INT").await;
+        self.ends(node).await
     }
 
     /// Waits until a node has ended by itself, and gives its exit code.
     pub async fn ends(&mut self, node: u16) -> Option<i32> {
-        let mut process = self.processes[usize::from(node - 1)].take().unwrap();
-        let ended = tokio::time::timeout(START_WAIT, process.wait()).await;
-        assert!(ended.is_ok(), "node {node} goes on: {}", self.logged(node));
-        ended.unwrap().unwrap().code()
+        let began = Instant::now();
+        while self.runs(node) {
+            assert!(
+                began.elapsed() < START_WAIT,
+                "node {node} goes on: {}",
+                self.logged(node)
+            );
+            sleep(Duration::from_millis(10)).await;
+        }
+        self.nodes.exit_status(node.into()).unwrap().code()
     }
 
     /// Ends all processes at once, none of them waiting for another.
     pub async fn kill_all(&mut self) {
-        for process in self.processes.iter_mut().flatten() {
-            process.start_kill().unwrap();
-        }
-        for process in &mut self.processes {
-            process.take().unwrap().wait().await.unwrap();
-        }
+        self.nodes.kill(&self.nodes.started()).unwrap();
     }
 
     /// Whether a node was started and has not ended by itself.
     pub fn runs(&mut self, node: u16) -> bool {
-        let process = self.processes[usize::from(node - 1)].as_mut();
-        process.is_some_and(|process| process.try_wait().unwrap().is_none())
+        self.nodes.process_id(node.into()).is_some()
+            && self.nodes.exit_status(node.into()).is_none()
     }
 
     /// Waits until every node serves.
@@ -186,12 +178,12 @@ impl Cluster {
 
     /// The address of a node for clients.
     pub fn endpoint(&self, node: u16) -> String {
-        format!("127.0.0.1:{}", self.port + 10 * (node - 1))
+        self.nodes.endpoint(node.into())
     }
 
     /// The address of a node for other nodes.
     pub fn bridge(&self, node: u16) -> String {
-        format!("127.0.0.1:{}", self.port + 10 * (node - 1) + 1)
+        self.nodes.bridge(node.into())
     }
 
     /// The addresses of all, as the command line takes them.
@@ -212,45 +204,12 @@ impl Cluster {
 
     /// A node's configuration file.
     pub fn config(&self, node: u16) -> PathBuf {
-        self.data.path().join(format!("node-{node}.toml"))
+        self.nodes.config(node.into())
     }
 
     /// Where a node's records lie.
     pub fn data_dir(&self, node: u16) -> PathBuf {
-        self.data.path().join(format!("data-{node}"))
-    }
-
-    fn settings(&self, node: u16) -> String {
-        let member = |id: u16| {
-            let client = self.port + 10 * (id - 1);
-            let bridge = client + 1;
-            format!(
-                "  {{ id = {id}, client = \"127.0.0.1:{client}\", bridge = \"127.0.0.1:{bridge}\" }},\n"
-            )
-        };
-        let members: String = (1..=NODES).map(member).collect();
-        let id = format!("{:032x}", self.port);
-        let data = self.data_dir(node).display().to_string();
-        let own = match node > NODES {
-            true => format!("client = \"{}\"\n", self.endpoint(node)),
-            false => String::new(),
-        };
-        format!(
-            "[node]\nid = {node}\n{own}data_dir = {data:?}\n[cluster]\nid = \"{id}\"\nsecret = \"{id}\"\nmembers = [\n{members}]\n"
-        )
-    }
-
-    fn log_file(&self, node: u16) -> PathBuf {
-        self.data.path().join(format!("log-{node}"))
-    }
-
-    fn log(&self, node: u16) -> File {
-        let mut options = OpenOptions::new();
-        options
-            .create(true)
-            .append(true)
-            .open(self.log_file(node))
-            .unwrap()
+        self.nodes.data_dir(node.into())
     }
 
     /// Waits until a node has logged a text.
@@ -265,7 +224,7 @@ impl Cluster {
 
     /// What a node has written to its log.
     pub fn logged(&self, node: u16) -> String {
-        std::fs::read_to_string(self.log_file(node)).unwrap()
+        std::fs::read_to_string(self.nodes.log(node.into())).unwrap()
     }
 }
 

@@ -15,15 +15,16 @@ use walkdir::WalkDir;
 
 use crate::network::{bridge_address, client_address};
 use crate::outcome::{Outcome, ensure, until};
+use cartwheel_harness::ProcessCluster;
 
-/// The program and the disk of a drill.
+/// The program and the disk of a system test.
 #[derive(Args, Clone)]
 pub struct Place {
     /// The server
     #[arg(long, default_value = "target/measure/cartwheel")]
     program: PathBuf,
-    /// A new directory on a real disk. It is removed unless the drill fails
-    #[arg(long, default_value = "data/drill")]
+    /// A new directory on a real disk. It is removed unless the system test fails
+    #[arg(long, default_value = "data/system-test")]
     pub data: PathBuf,
     /// A setting of all nodes
     #[arg(long, value_name = "KEY=VALUE", global = true)]
@@ -36,7 +37,7 @@ impl Place {
         ensure(
             self.program.is_file(),
             format!(
-                "{} is missing: `make drill` builds it",
+                "{} is missing: `make system-test` builds it",
                 self.program.display()
             ),
         )?;
@@ -68,27 +69,25 @@ pub struct Machine {
 /// Running nodes, which end with this value.
 pub struct Cluster {
     place: Place,
-    founders: u64,
-    processes: RefCell<BTreeMap<u64, Child>>,
+    nodes: ProcessCluster,
 }
 
 impl Cluster {
     /// Starts a new cluster in place of the last one, and waits until it replies to reads.
     pub async fn found(place: &Place, founders: u64, settings: &[&str]) -> Outcome<Self> {
-        let (mut place, processes) = (place.clone(), RefCell::default());
-        place
-            .set
-            .splice(..0, settings.iter().map(ToString::to_string));
+        let mut place = place.clone();
+        let settings = ["node.shards=1", "memory.budget=1GiB"]
+            .iter()
+            .chain(settings);
+        place.set.splice(..0, settings.map(ToString::to_string));
         let nodes = place.data.join("nodes");
         if nodes.exists() {
             fs::remove_dir_all(&nodes)?;
         }
-        fs::create_dir(nodes)?;
-        let cluster = Self {
-            place,
-            founders,
-            processes,
-        };
+        fs::create_dir(&nodes)?;
+        let addresses = Box::new(|node| (client_address(node), bridge_address(node)));
+        let nodes = ProcessCluster::new(&place.program, &nodes, 5, founders, addresses)?;
+        let cluster = Self { place, nodes };
         (1..=founders).try_for_each(|node| cluster.start(node))?;
         for node in 1..=founders {
             serves(node).await?;
@@ -98,46 +97,39 @@ impl Cluster {
 
     /// The nodes that were started and not killed, without those that have left the cluster.
     pub fn nodes(&self) -> Vec<u64> {
-        let started: Vec<u64> = self.processes.borrow().keys().copied().collect();
-        started
-            .into_iter()
-            .filter(|node| !self.has_left(*node))
-            .collect()
+        let started = self.nodes.started().into_iter();
+        started.filter(|node| !self.has_left(*node)).collect()
     }
 
     /// Whether a node has ended by itself without an error.
     pub fn has_left(&self, node: u64) -> bool {
-        let mut processes = self.processes.borrow_mut();
-        let status = processes
-            .get_mut(&node)
-            .and_then(|process| process.try_wait().ok()?);
-        status.is_some_and(|status| status.success())
+        self.nodes
+            .exit_status(node)
+            .is_some_and(|status| status.success())
     }
 
     /// Starts a node on a healthy machine, without waiting for it.
     pub fn start(&self, node: u64) -> Outcome {
-        fs::write(self.path(node, "toml"), self.config(node))?;
+        self.nodes.configure(node)?;
         self.set_machine(node, &Machine::default())?;
-        let log = File::options()
-            .create(true)
-            .append(true)
-            .open(self.path(node, "log"))?;
-        let mut command = Command::new("ip");
-        command
-            .args(["netns", "exec", &format!("node{node}")])
-            .arg(&self.place.program);
-        command
-            .args(["serve", "--insecure", "--config"])
-            .arg(self.path(node, "toml"));
-        if self.founders == 1 && node == 1 && !self.path(node, "data").exists() {
-            command.arg("--bootstrap");
+        let wrapper = [
+            "ip".to_owned(),
+            "netns".to_owned(),
+            "exec".to_owned(),
+            format!("node{node}"),
+            "env".to_owned(),
+            format!(
+                "LD_PRELOAD={}",
+                self.place.data.join("machine.so").display()
+            ),
+            format!("SYSTEM_TEST_MACHINE={}", self.machine_file(node).display()),
+        ];
+        let mut arguments = vec!["--insecure"];
+        if self.nodes.founders == 1 && node == 1 && !self.nodes.data_dir(node).exists() {
+            arguments.push("--bootstrap");
         }
-        command.args(self.place.set.iter().flat_map(|setting| ["--set", setting]));
-        command.env("LD_PRELOAD", self.place.data.join("machine.so"));
-        command.env("DRILL_MACHINE", self.path(node, "machine"));
-        let process = command.stdout(Stdio::null()).stderr(log).spawn()?;
-        self.processes.borrow_mut().insert(node, process);
-        Ok(())
+        arguments.extend(self.place.set.iter().flat_map(|setting| ["--set", setting]));
+        Ok(self.nodes.start(node, &wrapper, &arguments)?)
     }
 
     /// Ends a node by `kill -9`. Fails if it has ended with an error.
@@ -146,23 +138,20 @@ impl Cluster {
             !self.has_ended(node)? || self.has_left(node),
             format!("node {node} has ended by itself"),
         )?;
-        if let Some(mut process) = self.processes.borrow_mut().remove(&node) {
-            process.kill()?;
-            process.wait()?;
-        }
-        Ok(())
+        Ok(self.nodes.kill(&[node])?)
     }
 
     pub fn has_ended(&self, node: u64) -> Outcome<bool> {
-        let mut processes = self.processes.borrow_mut();
-        let process = processes.get_mut(&node).ok_or("the node was not started")?;
-        Ok(process.try_wait()?.is_some())
+        self.nodes
+            .process_id(node)
+            .ok_or("the node was not started")?;
+        Ok(self.nodes.exit_status(node).is_some())
     }
 
     /// Kills a node, and removes its data.
     pub fn wipe(&self, node: u64) -> Outcome {
         self.kill(node)?;
-        Ok(fs::remove_dir_all(self.path(node, "data"))?)
+        Ok(fs::remove_dir_all(self.nodes.data_dir(node))?)
     }
 
     pub fn set_machine(&self, node: u64, machine: &Machine) -> Outcome {
@@ -172,13 +161,15 @@ impl Cluster {
             .create(true)
             .write(true)
             .truncate(false)
-            .open(self.path(node, "machine"))?;
+            .open(self.machine_file(node))?;
         Ok(file.write_all_at(words.as_flattened(), 0)?)
     }
 
     /// The length of a node's files, without space that is reserved behind their ends.
     pub fn disk_bytes(&self, node: u64) -> u64 {
-        let files = WalkDir::new(self.path(node, "data")).into_iter().flatten();
+        let files = WalkDir::new(self.nodes.data_dir(node))
+            .into_iter()
+            .flatten();
         files
             .filter_map(|file| Some(file.metadata().ok()?.size()))
             .sum()
@@ -186,7 +177,7 @@ impl Cluster {
 
     /// The process of a running node.
     pub fn process(&self, node: u64) -> Outcome<Process> {
-        let id = self.processes.borrow().get(&node).map(Child::id);
+        let id = self.nodes.process_id(node);
         Ok(Process::new(
             id.ok_or("the node was not started")?.try_into()?,
         )?)
@@ -211,36 +202,8 @@ impl Cluster {
         Client::builder().endpoints(self.nodes().into_iter().map(client_address))
     }
 
-    fn path(&self, node: u64, extension: &str) -> PathBuf {
-        self.place.data.join(format!("nodes/{node}.{extension}"))
-    }
-
-    fn config(&self, node: u64) -> String {
-        let fields = |node| {
-            format!(
-                "id = {node}, client = {:?}, bridge = {:?}",
-                client_address(node),
-                bridge_address(node)
-            )
-        };
-        let members: String = (1..=self.founders)
-            .map(|node| format!("{{ {} }},", fields(node)))
-            .collect();
-        let (own, data, id) = (fields(node), self.path(node, "data"), "5".repeat(32));
-        format!(
-            "node = {{ {own}, data_dir = {data:?}, shards = 1 }}
-             cluster = {{ id = {id:?}, secret = {id:?}, members = [{members}] }}
-             memory.budget = '1GiB'"
-        )
-    }
-}
-
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        // One that has ended needs no kill.
-        self.nodes()
-            .into_iter()
-            .for_each(|node| _ = self.kill(node));
+    fn machine_file(&self, node: u64) -> PathBuf {
+        self.place.data.join(format!("nodes/machine-{node}"))
     }
 }
 

@@ -1,4 +1,4 @@
-// Preloaded into a node: shifts its wall clock and fails its syncs, as the file in DRILL_MACHINE says.
+// Preloaded into a node: shifts its wall clock and fails its syncs, as the file in SYSTEM_TEST_MACHINE says.
 // The file holds two 64-bit integers: the offset in seconds, and whether syncs fail.
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -16,7 +16,7 @@ static int (*real_clock)(clockid_t, struct timespec *);
 
 __attribute__((constructor)) static void start(void) {
     real_clock = dlsym(RTLD_NEXT, "clock_gettime");
-    int file = open(getenv("DRILL_MACHINE"), O_RDONLY | O_CLOEXEC);
+    int file = open(getenv("SYSTEM_TEST_MACHINE"), O_RDONLY | O_CLOEXEC);
     machine = mmap(NULL, 2 * sizeof *machine, PROT_READ, MAP_SHARED, file, 0);
     if (machine == MAP_FAILED) abort();
 }

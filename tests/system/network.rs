@@ -12,9 +12,9 @@ use crate::outcome::{Outcome, ensure};
 pub const NODES_MAX: u64 = 6;
 
 /// Set in the process that has its own namespaces.
-const INSIDE: &str = "DRILL_IS_INSIDE";
+const INSIDE: &str = "SYSTEM_TEST_IS_INSIDE";
 
-/// Nothing of a drill is visible outside of these namespaces, and all its processes end with it.
+/// Nothing of a system test is visible outside of these namespaces, and all its processes end with it.
 const UNSHARE: &str = "--user --map-root-user --net --mount --pid --fork --kill-child --mount-proc";
 
 pub fn client_address(node: u64) -> String {
@@ -91,6 +91,6 @@ fn shell(script: &str) -> Outcome {
         .status()?;
     ensure(
         status.success(),
-        format!("`{script}` failed: drills need iproute2 and user namespaces"),
+        format!("`{script}` failed: system tests need iproute2 and user namespaces"),
     )
 }
