@@ -81,3 +81,86 @@ impl Voter<'_> {
 fn rejected<T>(cause: String) -> Result<T, Refused> {
     Err(Refused::Rejected { cause })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::layout::{LayoutMember, LayoutState};
+    use crate::node::NodeId;
+
+    const BALLOT: Ballot = Ballot {
+        round: 1,
+        proposer: NodeId(1),
+    };
+
+    fn first() -> Layout {
+        let member = |node| LayoutMember {
+            node: NodeId(node),
+            client: String::new(),
+            bridge: String::new(),
+        };
+        Layout::first((1..=3).map(member).collect(), 2)
+    }
+
+    fn next(epoch: &Epoch) -> Epoch {
+        Epoch {
+            number: epoch.number + 1,
+            after: epoch.revision(),
+            ..epoch.clone()
+        }
+    }
+
+    fn accept(
+        layout: &Layout,
+        store: &StoreState,
+        epoch: Epoch,
+        ballot: Ballot,
+    ) -> Result<(), Refused> {
+        let (newest, vote) = (&layout.state().epoch, &EpochVote::default());
+        Voter {
+            newest,
+            layout,
+            store,
+            vote,
+        }
+        .accept(epoch, ballot)
+        .map(drop)
+    }
+
+    fn complete() -> StoreState {
+        let mut store = StoreState::default();
+        store.is_complete = true;
+        store
+    }
+
+    #[test]
+    fn an_open_change_admits_new_metadata_but_no_next_epoch() {
+        let state: LayoutState = first().state().clone();
+        let open = Layout::new(state.next(next(&state.epoch)));
+        let (epoch, store) = (&open.state().epoch, complete());
+        assert!(accept(&open, &store, epoch.revised(|_| {}), BALLOT).is_ok());
+        assert!(accept(&open, &store, next(epoch), BALLOT).is_err());
+        assert!(
+            accept(&first(), &store, next(epoch), BALLOT).is_err(),
+            "it skips a revision"
+        );
+    }
+
+    #[test]
+    fn a_store_that_may_have_lost_its_vote_votes_only_when_all_do() {
+        let (layout, mut rebuilt) = (first(), complete());
+        rebuilt.lost_vote_after = 1;
+        let of_all = Ballot {
+            round: Ballot::FIRST_ROUND_OF_ALL,
+            ..BALLOT
+        };
+        for store in [StoreState::default(), rebuilt] {
+            let epoch = next(&layout.state().epoch);
+            assert_eq!(
+                accept(&layout, &store, epoch.clone(), BALLOT),
+                Err(Refused::VoteLost)
+            );
+            assert_eq!(accept(&layout, &store, epoch, of_all), Ok(()));
+        }
+    }
+}
