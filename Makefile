@@ -34,75 +34,75 @@ help: ## list the targets
 tools:
 	@scripts/setup
 
-setup: tools ## provide RocksDB, prebuilt or compiled once for all clones; instant when it is there
+setup: tools ## provide RocksDB, prebuilt or compiled once for all clones; instant if cached
 	@scripts/rocksdb
 
 install: release ## put an optimised `cartwheel` on the PATH, beside cargo; or in PREFIX=/usr/local
 	@scripts/install $(TARGET)/release/cartwheel "$(or $(PREFIX:~/%=$(HOME)/%),$(CARGO_HOME),$(HOME)/.cargo)/bin"
 
-release: tools ## the program with full link-time optimisation, in target/release
+release: tools ## build the program with full link-time optimisation, in target/release
 	$(STATIC) cargo build --locked --release -p cartwheel-cli
 
-measure: tools ## optimised programs that link sooner, for measurements, in target/measure
+measure: tools ## build optimised programs that link faster, for measurements, in target/measure
 	$(STATIC) cargo build --profile measure -p cartwheel-cli -p cartwheel-system-tests
 
-demo: setup ## three nodes, real data, one of them killed on the way
+demo: setup ## run local clusters with real data through a crash, a join, a decommission and a partition
 	cargo build $(TESTED) --bin cartwheel
 	@scripts/demo
 
-test: setup ## every test; sooner where cargo-nextest is installed
+test: setup ## run all tests; faster where cargo-nextest is installed
 	scripts/test $(TESTED)
 
-test-fast: ## the tests that need no RocksDB
+test-fast: ## run the tests that need no RocksDB
 	cargo test $(FAST)
 
-planted: setup ## each planted bug must turn a check red
+planted: setup ## check that a test catches each planted bug
 	cargo test $(TESTED) --test store planted
 	cargo test $(TESTED) --test simulation_planted
 
-flips: setup ## bits that one disk of a cluster flips, none of which may reach anybody: RUNS=200 FROM=0
+flips: setup ## flip bits on one node's disk, and check that the corruption does not spread: RUNS=200 FROM=0
 	CARTWHEEL_FLIPS=$(or $(RUNS),200) CARTWHEEL_FLIPS_FROM=$(or $(FROM),0) cargo test $(TESTED) --test process flipped_bytes -- --nocapture
 
-system-test: measure ## real processes in network namespaces, under load and faults: TEST="matrix --runs 10", or TEST=--help
+system-test: measure ## run real processes in network namespaces, under load and faults: TEST="matrix --runs 10", or TEST=--help
 	@$(TARGET)/measure/system-test --program $(TARGET)/measure/cartwheel $(TEST)
 
-sim: ## simulated clusters: RUNS=1000 seeds of each kind, FROM=101, or SEED=7 with all that happens in it; KIND=bad-disks
+sim: ## simulate clusters: RUNS=1000 seeds of each kind, FROM=101, or SEED=7 with its trace; KIND=bad-disks
 	cargo run --quiet --profile simulation -p cartwheel-simulation --bin campaign -- $(if $(SEED),--seed $(SEED),--runs $(or $(RUNS),100) --from $(or $(FROM),1)) $(if $(KIND),--kind $(KIND))
 
-sim-cases: setup ## the directed scenarios under more seeds: RUNS=5; ONLY=hints takes the tests with that word
+sim-cases: setup ## run the directed scenarios with more seeds: RUNS=5; ONLY=hints filters by test name
 	CARTWHEEL_SEEDS=$(or $(RUNS),5) cargo test $(TESTED) --test simulation --test simulated $(ONLY)
 
-sim-short: setup ## the first seeds of each kind, with the build of the tests
+sim-short: setup ## simulate the first seeds of each kind, with the test build
 	cargo build $(TESTED) --bin campaign
 	$(TARGET)/debug/campaign --runs 25
 
-golden: setup ## write the golden bytes anew; the difference is a change of format
+golden: setup ## rewrite the golden files; any difference is a format change
 	CARTWHEEL_GOLDEN=rewrite cargo test $(TESTED) --test golden
 
-bench: release ## what the core costs, then a cluster of three and of five nodes; in the release profile
+bench: release ## benchmark the core, then clusters of three and five nodes
 	cargo bench -p cartwheel-benches
 	@scripts/bench
 
-compare: release ## Cartwheel beside Redis and etcd, where these are installed: ROUNDS=3 SECONDS=5
+compare: release ## benchmark against Redis and etcd, if installed: ROUNDS=3 SECONDS=5
 	CARTWHEEL=$(abspath $(TARGET))/release/cartwheel cargo bench -p cartwheel-benches --features $(if $(shell sh -c 'command -v protoc'),etcd,peers) --bench peers
 
-figure8: ## how evenly nodes are loaded, beside figures 8 and 6 of the Dynamo paper
+figure8: ## compare load balance with figures 8 and 6 of the Dynamo paper
 	cargo bench -p cartwheel-benches --bench placement
 
-check: ## what CI runs: demo, tests, format, lints, docs, planted bugs, simulated clusters
+check: ## run the CI checks: demo, tests, format, lints, docs, planted bugs, simulated clusters
 	@scripts/steps $(CHECKS)
 
 fmt: ## format the code
 	cargo fmt --all
 
-fmt-check: ## is the code formatted?
+fmt-check: ## check the formatting
 	cargo fmt --all -- --check
 
-lint: setup ## clippy with warnings denied; licences and sources where cargo-deny is installed
+lint: setup ## run clippy with warnings denied; check licences and sources where cargo-deny is installed
 	cargo clippy --workspace --all-targets -- -D warnings
 	@scripts/same-features $(TESTED)
 	@if cargo deny --version >/dev/null 2>&1; then echo cargo deny --workspace check bans licenses sources && cargo deny --workspace check bans licenses sources; \
 	else echo "lint: SKIPPED licences, bans and sources: cargo-deny is not installed (cargo install cargo-deny --locked)"; fi
 
-doc: setup ## the documentation, with warnings denied
+doc: setup ## build the documentation, with warnings denied
 	RUSTDOCFLAGS=-Dwarnings cargo doc --workspace --no-deps
