@@ -27,17 +27,17 @@
 //! | `server/` | incoming connections: accept loop, handshake, sessions of clients and peers |
 //! | `bridge/` | outgoing connections to peers, calls, and the handlers of calls |
 //! | `shard/` | coordinator and replica, and the dispatch to them |
-//! | `cluster/` | state shared by all nodes: ring, buckets, members, time |
-//! | `background/` | hinted handoff, anti-entropy |
-//! | `admin/` | requests for the node itself |
+//! | `cluster/` | state shared by all nodes: ring and buckets, layout sync, Paxos, gossip, clock offsets |
+//! | `background/` | the scheduler and its jobs: rebuild, rebalance, hinted handoff, cleanup, anti-entropy, GC, scrub |
+//! | `admin/` | admin requests: status, counters, ring, buckets, key listing, membership and layout changes |
 //! | `extension/` | actors of other crates |
-//! | `wire/` | frames: reading, queueing, writing, reply handles |
+//! | `wire/` | frame I/O: reading, queueing, writing, reply handles (client messages are in `cartwheel-wire`) |
 //! | `supervision/` | restarts after panics |
-//! | `runtime/` | network, clock, entropy, shards and store as parameters; mailboxes, snapshots and boards |
+//! | `runtime/` | network, clock, entropy, shards and store as parameters; mailboxes, snapshots, stats, range reader |
 //! | `failpoints/` | panics on demand, for tests |
 //!
 //! Every actor is supervised: a panic loses the message in hand, and the actor restarts. An extension
-//! backs off before the restart, and ends alone when it has failed too often. Connections are tasks: one
+//! backs off before the restart, and stops if it fails too often; the node continues. Connections are tasks: one
 //! that panics is closed.
 
 mod admin;

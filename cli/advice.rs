@@ -4,7 +4,7 @@ use cartwheel::limits::VALUE_LEN_CEILING;
 use cartwheel::message::client::RequestError;
 use cartwheel_client::Error;
 
-/// Advice on an error of a read or of a request about the cluster.
+/// Advice on a failed read or admin request.
 pub fn on(error: &Error) -> Option<String> {
     let advice = match error {
         Error::Unreachable { .. } => {
@@ -19,7 +19,7 @@ pub fn on(error: &Error) -> Option<String> {
     Some(advice.to_owned())
 }
 
-/// Advice on an error of a write, with its possible outcome.
+/// Advice on a failed write, including whether it may have been applied.
 pub fn on_write(error: &Error) -> Option<String> {
     let surely = matches!(
         error.refusal(),
@@ -60,10 +60,11 @@ fn on_refusal(refusal: &RequestError) -> Option<String> {
             "A key has at least one byte; `cartwheel bucket list` shows the bucket's maximum."
         }
         RequestError::BadQuorum { .. } => {
-            "A quorum number is at most the bucket's n: see `cartwheel bucket list`."
+            "A consistency level (r, w) is at most the bucket's replication factor (n): see `cartwheel bucket list`."
         }
         RequestError::BadBucket { .. } => {
-            "`cartwheel bucket create --help` lists the valid values; n is at most 3, or the number of members if that is more (see `cartwheel status`)."
+            "`cartwheel bucket create --help` lists the valid values; the replication factor (n) is at most 3 or the \
+             number of members, whichever is more (see `cartwheel status`)."
         }
         RequestError::ClockOff { .. } => {
             "Try another node with --endpoint, and correct the clock of this node (NTP)."
@@ -71,15 +72,19 @@ fn on_refusal(refusal: &RequestError) -> Option<String> {
         RequestError::DiskFull { .. } => {
             "Delete keys, or free or add disk space: puts resume by themselves. `cartwheel status` shows each disk."
         }
-        RequestError::Overloaded { .. } => "The request was not started: retry later.",
+        RequestError::Overloaded { .. } => {
+            "The node applies backpressure and did not start the request: retry later."
+        }
         RequestError::TooManyConnections { .. } => {
             "Try another node with --endpoint, close unused clients, or raise clients.connections_max on this node."
         }
         RequestError::NoOwnerReplied { .. } => {
-            "Find the nodes that are down with `cartwheel status`. With --notfound-ok the key reads as absent, and can be written meanwhile."
+            "Find the nodes that are down with `cartwheel status`. With --notfound-ok the key reads as absent, and \
+             can be written meanwhile."
         }
         RequestError::OwnersDown { .. } => {
-            "Find the nodes that are down with `cartwheel status`, and retry when they are up. Nodes that never come back can be given up: see `cartwheel cluster remove --help`."
+            "Find the nodes that are down with `cartwheel status`, and retry when they are up. Permanently lost nodes \
+             can be force-removed: see `cartwheel cluster remove --help`."
         }
         RequestError::QuorumUnreachable { .. } | RequestError::TimedOut { .. } => {
             "Find the nodes that are down with `cartwheel status`."

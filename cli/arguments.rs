@@ -1,4 +1,4 @@
-//! Command-line arguments common to all commands. The arguments of one command are in its file.
+//! Command-line arguments common to all commands. Each command's own arguments are in its file.
 
 use std::env;
 use std::ffi::{OsStr, OsString};
@@ -40,7 +40,7 @@ impl Arguments {
         let words: Vec<_> = words.into_iter().collect();
         let mut matches = match command.clone().try_get_matches_from(&words) {
             Ok(matches) => matches,
-            // Only here: other commands need not start RocksDB.
+            // Only for `--version`: other commands need not start RocksDB.
             Err(error) if error.kind() == ErrorKind::DisplayVersion => {
                 let version = format!("{}\n{}", env!("CARGO_PKG_VERSION"), Library::in_use());
                 command
@@ -68,7 +68,7 @@ fn without_variable(command: Words) -> Words {
     command.mut_subcommands(without_variable)
 }
 
-// No doc comment: the help shows that of the command.
+// No doc comment: it would replace the command's own help.
 #[derive(Debug, Args)]
 pub struct OnCluster<C: Args> {
     #[command(flatten)]

@@ -55,7 +55,6 @@ impl fmt::Display for Setting {
 /// Invalid configuration, with the source of the bad setting.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigurationError {
-    /// The file can't be read.
     #[error("can't read the configuration file {}: {cause}", .path.display())]
     Unreadable {
         path: PathBuf,
@@ -67,18 +66,17 @@ pub enum ConfigurationError {
         origin: String,
         cause: Box<ConfigError>,
     },
-    /// The layers can't be merged.
     #[error("can't merge the configuration layers: {0}")]
     Layers(#[from] config::ConfigError),
 }
 
 impl ConfigurationError {
-    /// Advice for the user, if there is any.
     pub fn advice(&self) -> Option<&'static str> {
         match self {
             Self::Refused { cause, .. } if matches!(&**cause, ConfigError::Missing { key, .. } if key.starts_with("cluster.")) => {
                 Some(
-                    "To join a cluster, copy cluster.secret from a member and start with --seed HOST:PORT. `cartwheel cluster init` writes the files of a new one.",
+                    "To join a cluster, copy cluster.secret from a member and start with --seed HOST:PORT. `cartwheel \
+                     cluster init` writes the files of a new one.",
                 )
             }
             Self::Refused { cause, .. } if matches!(**cause, ConfigError::Missing { .. }) => Some(
@@ -90,7 +88,6 @@ impl ConfigurationError {
 }
 
 impl Sources {
-    /// Adds a file.
     pub fn file(&mut self, path: &Path) -> Result<(), ConfigurationError> {
         let text = std::fs::read_to_string(path).map_err(|cause| {
             let path = path.to_owned();
@@ -144,7 +141,7 @@ impl Sources {
         self.layers.iter().any(|layer| has(&layer.settings, key))
     }
 
-    /// A text of the section `[node]`, before any validation; `None` if it is empty.
+    /// A string setting of the section `[node]`, before any validation; `None` if it is empty.
     pub fn of_node(&self, name: &str) -> Option<String> {
         let defaults = DEFAULT_TOML.parse::<Table>().ok();
         let tables = self.layers.iter().rev().map(|layer| &layer.settings);
@@ -157,7 +154,7 @@ impl Sources {
             .map(str::to_owned)
     }
 
-    /// Lets all other layers override the last one.
+    /// Gives the last layer the lowest priority.
     pub fn lower_last(&mut self) {
         let last = self.layers.pop();
         self.layers.splice(..0, last);

@@ -15,12 +15,11 @@ use crate::output;
 /// Client name in the logs of the nodes.
 const NAME: &str = concat!("cartwheel command line ", env!("CARGO_PKG_VERSION"));
 
-/// The time for which a wait goes on without any reply, and the time between its attempts.
+/// How long a wait continues without any reply, and the interval between its attempts.
 const PATIENCE: Duration = Duration::from_secs(60);
 const LOOK_AGAIN: Duration = Duration::from_secs(5);
 
 impl Target {
-    /// The timeout of a request.
     pub fn timeout(&self) -> Duration {
         Duration::from_millis(self.timeout_ms.into())
     }
@@ -35,7 +34,6 @@ impl Target {
         Ok(self.builder(endpoints).build().await?)
     }
 
-    /// The builder of such a client.
     pub fn builder(&self, endpoints: &[Endpoint]) -> ClientBuilder {
         Client::builder()
             .endpoints(endpoints.iter().map(Endpoint::as_str))
@@ -45,7 +43,7 @@ impl Target {
     }
 }
 
-/// Repeats a look at the cluster that fails: a long wait must not end because one node restarts.
+/// Retries a failed poll of the cluster: a long wait must not end because one node restarts.
 pub async fn patiently<T>(look: impl AsyncFn() -> Result<T, Failure>) -> Result<T, Failure> {
     let began = Instant::now();
     loop {

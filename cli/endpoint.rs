@@ -34,7 +34,6 @@ impl FromStr for Endpoint {
 }
 
 impl Endpoint {
-    /// The address as text.
     pub fn as_str(&self) -> &str {
         &self.0
     }

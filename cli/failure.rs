@@ -17,7 +17,6 @@ use crate::node::ServeError;
 use crate::output::{self, Format};
 use crate::usage_error::UsageError;
 
-/// Reason why a command failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Failure {
     /// The key has no value.
@@ -26,7 +25,6 @@ pub enum Failure {
     /// The output already shows the failure: no message.
     #[error("see the output")]
     Shown(FailureKind),
-    /// Invalid configuration.
     #[error(transparent)]
     Configuration(#[from] ConfigurationError),
     /// A request that changes nothing failed.
@@ -35,17 +33,16 @@ pub enum Failure {
     /// A write failed, or its outcome is unknown.
     #[error("{0}")]
     Write(cartwheel_client::Error),
-    /// Too few owners took part while some were being rebuilt.
+    /// Too few owners replied while some owners were rebuilding.
     #[error("{failure}\n  {rebuilds}")]
     DuringRebuild {
         failure: Box<Failure>,
         rebuilds: String,
         advice: &'static str,
     },
-    /// A bucket of that name exists with another policy.
     #[error("bucket {name:?} already exists with another policy: {differences}")]
     BucketDiffers { name: String, differences: String },
-    /// A node does not start, or gave up.
+    /// A node can't start, or has hit a fatal error.
     #[error("{0}")]
     Serve(#[from] ServeError),
     /// The data directory of a local cluster is unusable.
@@ -60,7 +57,6 @@ pub enum Failure {
     /// A node of a local cluster runs but does not serve.
     #[error("{node} was not ready within {waited:?}: see its log")]
     NeverServed { node: String, waited: Duration },
-    /// All nodes of a local cluster have ended.
     #[error("all nodes have ended")]
     AllEnded,
     /// Standard output is closed or broken.
@@ -82,28 +78,25 @@ pub enum Failure {
     /// The system provides no timers or no sockets.
     #[error("can't start: {cause}")]
     Runtime { cause: io::Error },
-    /// A listing without every partition.
+    /// A listing that lacks some partitions.
     #[error(
-        "incomplete listing: fewer than r = {r} owners replied for {} partitions (the first is {}); their keys may be missing",
+        "incomplete listing: fewer than r = {r} owners replied for {} partitions (the first is {}); their keys \
+         may be missing",
         .partitions.len(), .partitions.first().copied().unwrap_or_default()
     )]
     Incomplete { r: u8, partitions: Vec<u16> },
-    /// The node does not support explain.
     #[error("the reply has no explain events: the node does not support explain")]
     NotExplained,
-    /// The reader of an export closed the pipe early.
     #[error("export incomplete: the reader closed the pipe")]
     ReaderGone,
     /// The journal file does not belong to this import.
     #[error("{0}")]
     Journal(#[from] JournalError),
-    /// A transfer with failed items; the summary names them.
+    /// An import or export with failed items; the summary names them.
     #[error("{failed} of {items} items failed")]
     Transfer { failed: u64, items: u64 },
-    /// An import that skipped items.
     #[error("{skipped} of {items} items were skipped; --allow-skipped accepts this")]
     TransferSkipped { skipped: u64, items: u64 },
-    /// A transfer that stopped early.
     #[error("stopped after {failed} failures; the limit is set by --failures-max")]
     TransferStopped { failed: u64 },
 }
@@ -134,7 +127,6 @@ impl Failure {
         }
     }
 
-    /// Advice for the user, if there is any.
     fn advice(&self) -> Option<String> {
         match self {
             Self::Request(error) => advice::on(error),

@@ -11,10 +11,9 @@ use serde::Serialize;
 use crate::arguments::Target;
 use crate::failure::Failure;
 
-/// Upper limit of the timeout per member, so that a dead one does not delay the output.
+/// Upper limit of the timeout per member, so that a dead member does not delay the output.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// A member with its reply.
 pub struct Reply<T> {
     pub member: MemberDescription,
     pub outcome: Result<T, Error>,
@@ -47,7 +46,7 @@ impl<T> NodeReply<T> {
     }
 }
 
-/// Sends a request to each member. Fails only if no endpoint tells the members.
+/// Sends a request to each member. Fails only if no endpoint returns the member list.
 pub async fn ask_each<T>(
     target: &Target,
     request: impl AsyncFn(Client) -> Result<T, Error>,

@@ -35,7 +35,6 @@ pub fn json<T: Serialize>(value: &T) -> io::Result<()> {
     line(&text)
 }
 
-/// Prints a line.
 pub fn line(text: &str) -> io::Result<()> {
     let mut out = io::stdout().lock();
     out.write_all(text.trim_end().as_bytes())?;
@@ -55,10 +54,9 @@ pub fn note(text: &str) {
     let _ = writeln!(io::stderr().lock(), "{text}");
 }
 
-/// Columns separated by spaces, without lines: easy to grep.
+/// Columns separated by spaces, without borders: easy to grep.
 const STYLE: TableStyle = TableStyle::new();
 
-/// A table with these headings.
 pub fn table(headings: &[&str]) -> Table {
     let mut table = Table::new();
     table.load_style(STYLE);

@@ -40,7 +40,7 @@ pub fn differences(there: &Policy, wanted: &Policy) -> String {
     texts.collect::<Vec<_>>().join("; ")
 }
 
-/// The policy of a bucket. For an unknown bucket the error is that of a node.
+/// The policy of a bucket. An unknown bucket gives the same error as a node would return.
 pub async fn policy(client: &Client, name: &str) -> Result<Policy, Error> {
     let mut buckets = client.buckets().await?.into_iter();
     let found = buckets.find(|bucket| bucket.name == name);

@@ -1,4 +1,4 @@
-//! Options of a request: context and quorum numbers.
+//! Options of a request: context and consistency level.
 
 use cartwheel::limits::N_MAX;
 use cartwheel::quorum::QuorumKind;
@@ -52,15 +52,15 @@ pub struct RequestOptions {
 /// Context of an earlier read or write.
 #[derive(Clone, Debug, Default, Args)]
 struct Seen {
-    /// Context that an earlier read or write of the key returned
+    /// Context (vector clock) that an earlier read or write of the key returned
     #[arg(long, value_name = "TOKEN")]
     context: Option<ContextToken>,
 }
 
-/// The nodes that count.
+/// Which replicas count toward the quorum.
 #[derive(Clone, Copy, Debug, Default, Args)]
 struct Counted {
-    /// Count owners only, and no nodes that stand in for them
+    /// Strict quorum: count only owners, not fallbacks (no sloppy quorum)
     #[arg(long)]
     strict: bool,
 }
@@ -68,13 +68,14 @@ struct Counted {
 /// Quorum numbers that override the bucket's for one read.
 #[derive(Clone, Debug, Default, Args)]
 struct ReadNumbers {
-    /// Owners that must reply to a read: a number, `local` for a majority in the node's zone, or `each` for a majority in every zone
+    /// Read consistency level: replicas that must reply, as a number, `local` (a majority in the node's zone) or `each`
+    /// (a majority in every zone)
     #[arg(short, long, value_name = "OWNERS")]
     r: Option<QuorumKind>,
     /// Number of replies to a read that must come from owners
     #[arg(long, value_name = "NUMBER", value_parser = quorum_number())]
     pr: Option<u8>,
-    /// Accept "not found" while no owner of the key replies, although the key may exist
+    /// Accept "not found" from fallbacks when no owner of the key replies, although the key may exist
     #[arg(long)]
     notfound_ok: bool,
 }
@@ -82,7 +83,8 @@ struct ReadNumbers {
 /// Quorum numbers that override the bucket's for one write.
 #[derive(Clone, Debug, Default, Args)]
 struct WriteNumbers {
-    /// Owners that must acknowledge a write: a number, `local` for a majority in the node's zone, or `each` for a majority in every zone
+    /// Write consistency level: replicas that must acknowledge, as a number, `local` (a majority in the node's zone) or
+    /// `each` (a majority in every zone)
     #[arg(short, long, value_name = "OWNERS")]
     w: Option<QuorumKind>,
     /// Number of acknowledgements of a write that must come from owners
@@ -122,7 +124,6 @@ impl ReadNumbers {
 }
 
 impl ReadOptions {
-    /// Adds these options to a read.
     pub fn read(&self, request: Get) -> Get {
         with_numbers!(self.numbers.allow(request), self, numbers, r, pr)
             .context(self.seen.context())
@@ -130,25 +131,21 @@ impl ReadOptions {
 }
 
 impl WriteOptions {
-    /// Adds these options to a put.
     pub fn put(&self, request: Put) -> Put {
         with_numbers!(request, self, numbers, w, pw, dw).context(self.seen.context())
     }
 }
 
 impl RequestOptions {
-    /// The context that was given, if one was.
     pub fn context(&self) -> Option<Context> {
         self.seen.context.clone().map(|token| token.0)
     }
 
-    /// Adds these options to a read.
     pub fn read(&self, request: Get) -> Get {
         with_numbers!(self.of_reads.allow(request), self, of_reads, r, pr)
             .context(self.seen.context())
     }
 
-    /// Adds these options to a put.
     pub fn put(&self, request: Put) -> Put {
         with_numbers!(request, self, of_writes, w, pw, dw).context(self.seen.context())
     }

@@ -1,4 +1,4 @@
-//! The status of every member, and the one rule for who is up: a member that replies at its address for clients.
+//! The status of every member, and the one definition of "up": the member replies at its client address.
 
 use std::time::{Duration, Instant};
 
@@ -22,7 +22,6 @@ pub struct Survey {
     pub members: Vec<Surveyed>,
 }
 
-/// A member with its status.
 pub struct Surveyed {
     pub member: MemberDescription,
     /// Its status, or the reason why there is none.
@@ -35,7 +34,7 @@ pub struct Surveyed {
 type Sample = (StatusDescription, Option<u64>);
 
 impl Survey {
-    /// Asks all members; with a window, each is watched so long for its rate of requests.
+    /// Asks all members. With a window, also measures each member's request rate over that time.
     pub async fn take(target: &Target, window: Option<Duration>) -> Result<Self, Failure> {
         let client = target.connect().await?;
         let (cluster, ring) = (client.cluster().await?, client.ring().await?);
@@ -64,7 +63,7 @@ impl Survey {
     }
 }
 
-/// Whether a node has left or was removed, so that nobody expects it to reply.
+/// Whether a node is decommissioned or force-removed, and so is not expected to reply.
 pub fn is_gone(member: &ClusterMember) -> bool {
     match member.state {
         MemberState::Removed => true,
@@ -87,7 +86,7 @@ pub async fn ask(
     replies.into_iter().map(Surveyed::from).collect()
 }
 
-/// Owners are asked where all other commands ask them; the ring lacks nodes that are yet to join.
+/// Prefers the ring's address, as all other commands do; the ring lacks nodes that have not joined yet.
 fn described(member: &ClusterMember, ring: &RingDescription) -> MemberDescription {
     let owner = ring.members.iter().find(|own| own.node == member.node);
     owner.cloned().unwrap_or_else(|| MemberDescription {

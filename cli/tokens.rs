@@ -17,7 +17,8 @@ pub struct ContextToken(pub Context);
 /// A text that is not a context.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "not a context. A context stands for the values of a key that a read or write has returned, and a write with it replaces them: copy it whole from `cartwheel get BUCKET KEY -o json`"
+    "not a context. A context (vector clock) covers the values of a key that a read or write has returned, and a \
+     write with it replaces them: copy it whole from `cartwheel get BUCKET KEY -o json`"
 )]
 pub struct BadToken;
 
@@ -40,7 +41,6 @@ pub fn word(word: OsString) -> Bytes {
     word.into_vec().into()
 }
 
-/// Bytes in base64.
 pub fn base64(bytes: &[u8]) -> String {
     BASE64_STANDARD.encode(bytes)
 }
@@ -55,7 +55,6 @@ pub fn cursor(text: &str) -> Result<Bytes, BadCursorToken> {
     Ok(from_base64(text)?)
 }
 
-/// Decodes base64.
 pub fn from_base64(text: &str) -> Result<Bytes, DecodeError> {
     Ok(BASE64_STANDARD.decode(text.trim())?.into())
 }

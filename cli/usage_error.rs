@@ -8,7 +8,8 @@ pub enum UsageError {
     #[error("no value: give it as an argument, with --file PATH, or on standard input")]
     NoValue,
     #[error(
-        "no value: standard input is closed; give it as an argument (\"\" for an empty one), with --file PATH, or on standard input"
+        "no value: standard input is closed; give it as an argument (\"\" for an empty one), with --file PATH, or on \
+         standard input"
     )]
     StdinClosed,
     #[error(
@@ -26,14 +27,15 @@ pub enum UsageError {
     )]
     FewKeys { keys: u64, workers: u64 },
     #[error(
-        "values of {len} bytes are over the limit of {limit} of the bucket {bucket:?}: choose a smaller --value-size, or another --bucket"
+        "values of {len} bytes are over the limit of {limit} of the bucket {bucket:?}: choose a smaller --value-size, \
+         or another --bucket"
     )]
     LongValues {
         len: usize,
         limit: u32,
         bucket: String,
     },
-    #[error("{node} is no member: start it first; `cartwheel cluster` shows the members")]
+    #[error("{node} is not a member: start it first; `cartwheel cluster` shows the members")]
     NoMember { node: NodeId },
     #[error("there is no bucket {name:?}: `cartwheel bucket list` shows the buckets")]
     NoBucket { name: String },

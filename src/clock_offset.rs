@@ -13,7 +13,7 @@ use crate::message::client::RequestError;
 use crate::node::NodeId;
 use crate::time::{Moment, WallTime};
 
-/// Age at which a reading expires: a few rounds of requests. The peer counts as away.
+/// Age at which a reading expires, and the peer counts as down: a few rounds of requests.
 const READING_AGE_MAX: Duration = Duration::from_secs(20);
 
 /// One clock request to a peer, and its reply.
@@ -35,13 +35,13 @@ pub struct ClockOffsets {
     trust: Trust,
 }
 
-/// Whether a majority of the members has vouched for the local clock.
+/// Whether a majority of the members has verified the local clock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Trust {
     /// In the last round.
     #[default]
     Now,
-    /// Earlier, when the cluster had this time.
+    /// Earlier, at this local moment and cluster time.
     Since(Moment, WallTime),
     /// Not since the start of the node.
     Never,
@@ -71,7 +71,7 @@ impl ClockOffsets {
         self.limit
     }
 
-    /// Ends a round of readings. Returns whether a majority of these members has a recent one, this node included.
+    /// Ends a round of readings. Returns whether a majority of these members, this node included, has a recent reading.
     pub fn round_ended(
         &mut self,
         own: NodeId,
@@ -95,7 +95,7 @@ impl ClockOffsets {
     }
 
     /// The latest time for a stamp while the local clock is unverified: a stamp from the future would win over later
-    /// writes. A node that has been alone since its start stamps by counters alone.
+    /// writes. A node that has been isolated since its start stamps by logical counters only.
     pub fn stamp_limit(&self, now: Moment) -> Option<WallTime> {
         match self.trust {
             _ if failpoints::is_planted(PlantedBug::TrustALoneClock) => None,
@@ -125,7 +125,7 @@ impl ClockOffsets {
         lower.midpoint(upper)
     }
 
-    /// The time of the cluster: the local wall clock with its offset taken out.
+    /// The cluster time: the local wall clock corrected by its offset.
     pub fn cluster_time(&self, now: Moment, wall: WallTime) -> WallTime {
         WallTime(wall.0.saturating_add_signed(self.offset_ms(now, wall)))
     }

@@ -1,7 +1,7 @@
-//! The core of Cartwheel: it decides, and does nothing else.
+//! The core of Cartwheel: all decisions, as pure state machines.
 //!
-//! No IO, no clock, no threads, no randomness of its own: time and random numbers are
-//! arguments, and every machine in here takes inputs and gives effects.
+//! No IO, no clock, no threads, no randomness of its own: time and random numbers are arguments, and every state
+//! machine takes inputs and returns effects.
 
 pub mod admission;
 pub mod background;

@@ -29,15 +29,14 @@ pub(crate) const COMMIT_QUEUE_MAX: usize = 16 * 1024;
 const ROUND_BATCHES_MAX: usize = 1024;
 const ROUND_BYTES_MAX: usize = 4 * 1024 * 1024;
 
-/// A marked batch is synced within this time, although no caller waits for it: the most that a buffered
-/// bucket loses in a power cut. Twenty syncs a second cost a fast disk nothing, and one whose sync takes
-/// 5 ms a tenth of its time.
+/// A `SyncLater` batch is synced within this time, although no caller waits for it: the most that a buffered bucket
+/// loses in a power cut. Twenty syncs a second cost a fast disk nothing, and a disk with 5 ms syncs a tenth of its
+/// time.
 const SYNC_LATER_WITHIN: Duration = Duration::from_millis(50);
 
-/// A command for the commit thread.
 pub(crate) enum Command {
     Commit(Queued),
-    /// The last command: batches queued behind it are lost.
+    /// The last command: batches queued after it are lost.
     Close,
 }
 
@@ -68,9 +67,9 @@ pub(crate) struct Committing<J> {
     health: Arc<Health>,
     commands: Receiver<Command>,
     unfinished: Unfinished,
-    /// Whether anything was written since the last sync. What a store recovers when it opens is durable.
+    /// Whether anything was written since the last sync. Data recovered when the store opens is durable.
     unsynced: bool,
-    /// The deadline for syncing the marked batches.
+    /// The deadline for syncing the `SyncLater` batches.
     sync_due: Option<Instant>,
     closing: bool,
 }
@@ -127,7 +126,7 @@ impl<J: Journal> Committing<J> {
         self.commands.recv_timeout(left)
     }
 
-    /// Takes the batches queued behind the first, up to the limits of a round.
+    /// Takes the batches queued after the first, up to the limits of a round.
     fn gather(&mut self, first: Queued) -> Vec<Queued> {
         let mut bytes = first.submission.batch.bytes();
         let mut round = vec![first];
@@ -167,7 +166,7 @@ impl<J: Journal> Committing<J> {
         }
     }
 
-    /// An empty batch only waits until those before it are durable, as for a record that a replica has already.
+    /// An empty batch only waits until earlier batches are durable, as for a record that a replica already has.
     fn write(&mut self, round: &[Queued]) -> Result<(), StoreError> {
         let batches = round.iter().map(|queued| &queued.submission.batch);
         if batches.clone().all(Batch::is_empty) {

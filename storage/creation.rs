@@ -11,7 +11,7 @@ use crate::OpenError;
 use crate::engine::Engine;
 use crate::journal::Journal;
 
-/// Returns the identity of the store. A new store durably gets the wanted one.
+/// Returns the identity of the store. A new store saves the wanted identity durably.
 pub(crate) fn identity(
     engine: &Arc<Engine>,
     path: &Path,

@@ -49,10 +49,10 @@ pub(crate) struct Lock {
 }
 
 impl Drop for Lock {
-    /// Unlocks explicitly: a process being forked briefly holds a copy of the file, which would keep a
-    /// merely closed lock.
+    /// Unlocks explicitly: a process being forked briefly holds a copy of the file descriptor, which would keep the
+    /// lock after a mere close.
     fn drop(&mut self) {
-        // It fails only without a lock.
+        // Unlocking fails only if no lock is held.
         let _ = self.file.unlock();
     }
 }
@@ -117,7 +117,7 @@ fn foreign_file(path: &Path) -> io::Result<Option<String>> {
         let name = entry?.file_name().to_string_lossy().into_owned();
         let early = BEFORE_CREATION.iter().any(|early| name.starts_with(early));
         let early = early || name.ends_with(".dbtmp");
-        // The mark is created before the database, and set at the first sync.
+        // The synced mark is created before the database, and set at the first sync.
         if !early && (name != synced_mark::FILE || synced_mark::is_set(path)) {
             return Ok(Some(name));
         }

@@ -13,12 +13,12 @@ use nix::sys::statvfs::statvfs;
 /// A node writes a few megabytes at most in this time.
 const SAMPLE_EVERY: Duration = Duration::from_millis(50);
 
-/// The files are listed once in so many samples.
+/// The files are listed once per this many samples.
 const SAMPLES_PER_LISTING: u32 = 20;
 
 const BALLAST: &str = "cartwheel.ballast";
 
-/// What an opening writes beside the tables for its logs: options, manifest, a new log.
+/// The bytes that opening a store writes besides the tables recovered from its logs: options, manifest, a new log.
 const OPENING_BYTES: u64 = 2 << 20;
 
 pub(crate) struct DiskWatch {
@@ -103,8 +103,8 @@ impl DiskWatch {
         Ok(())
     }
 
-    /// Samples with the size of the files, and grows the ballast to what an opening would write. It never shrinks: freeing
-    /// blocks delays syncs (decision 63).
+    /// Takes a sample that includes the size of the files, and grows the ballast to the bytes that opening the store
+    /// would write. The ballast never shrinks: freeing blocks delays syncs (decision 63).
     fn list(&self) -> io::Result<()> {
         self.sample(self.size_of(&["sst", "log"])?)?;
         let (size, needed) = (

@@ -34,13 +34,13 @@ pub(crate) struct Engine {
     uncached: ReadOptions,
     unsynced: WriteOptions,
     mark: SyncedMark,
-    /// Whether it has lost synced writes, which was accepted.
+    /// Whether the store was opened despite lost synced writes.
     has_lost: bool,
     /// The last field, so that it is released after the database: fields are dropped in order.
     _lock: Lock,
 }
 
-/// The entries of the records' family in tables and memtables, old versions included.
+/// The entry counts of the records' column family in tables and memtables, old versions included.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Entries {
     pub(crate) all: u64,
@@ -62,8 +62,8 @@ impl Engine {
         log_check::check(path)?;
         if log_check::lacks_logs(path).map_err(io)? {
             check_without_logs(path, accept_lost_writes)?;
-            // RocksDB refuses a chain without a log, as after a crash in the first opening. This begins one, and
-            // the mark tells whether a write is lost.
+            // RocksDB refuses log chaining without a log, as after a crash during the first open. This creates a log;
+            // the synced mark shows whether a write was lost.
             drop(database(path, resources, extensions, false)?);
         }
         let (mark, synced) = SyncedMark::open(path).map_err(io)?;
@@ -93,7 +93,7 @@ impl Engine {
         })
     }
 
-    /// Whether it has lost synced writes. The next sync forgets that.
+    /// Whether the store has lost synced writes. The next sync erases the evidence on disk.
     pub(crate) fn has_lost(&self) -> bool {
         self.has_lost
     }
@@ -166,7 +166,7 @@ impl Engine {
         })))
     }
 
-    /// The same as RocksDB has them.
+    /// The entries as RocksDB stores them, without unpacking.
     fn stored(
         &self,
         family: Family,
@@ -212,8 +212,8 @@ impl Engine {
         Ok(entries)
     }
 
-    /// Flushes and compacts the node's families, which frees the log, too. Writes go on meanwhile. Returns false if
-    /// RocksDB has met an error, which a close meanwhile is not.
+    /// Flushes and compacts the node's column families, which also frees the log. Writes continue meanwhile. Returns
+    /// false if RocksDB reports an error; a concurrent close does not count as one.
     pub(crate) fn compact(&self) -> bool {
         let (options, unbounded) = (tuning::compaction(), None::<&[u8]>);
         let handles = Family::OURS.map(|family| self.db.cf_handle(&family.name()));
@@ -266,8 +266,8 @@ impl Engine {
 impl Journal for Arc<Engine> {
     fn write<'a>(&self, batches: impl Iterator<Item = &'a Batch>) -> Result<(), StoreError> {
         let mut entries: Vec<&BatchEntry> = batches.flat_map(Batch::entries).collect();
-        // Inserts in the order of the keys find the way of the one before in the processor's cache. The
-        // sort is stable: the last change of a key stays the last.
+        // An insert in key order finds the previous insert's search path in the CPU cache. The sort is stable: the last
+        // change of a key stays the last.
         entries.sort_by(|one, other| (one.family, &one.key).cmp(&(other.family, &other.key)));
         let bytes = entries.iter().map(|entry| entry.bytes() + ENTRY_OVERHEAD);
         let numbers =
@@ -299,7 +299,7 @@ impl Journal for Arc<Engine> {
     }
 }
 
-/// A number in a damaged block proves nothing: the scrub reports that block.
+/// A commit number in a damaged block proves nothing: the scrub reports that block.
 fn families_differ(db: &DB) -> bool {
     let number = |family: Family| {
         let handle = db.cf_handle(&family.name())?;
@@ -322,8 +322,8 @@ fn loss_of(path: &Path, synced: u64, found: u64) -> OpenError {
     }
 }
 
-/// Refuses a database that has tables, while its logs can still be put back. Its last number proves nothing: one family
-/// may have flushed the last write, and another one none of those before.
+/// Refuses a database that has tables but no logs, while the logs can still be restored. Its last sequence number
+/// proves nothing: one family may have flushed the last write, and another family none of the earlier writes.
 fn check_without_logs(path: &Path, accept_lost_writes: bool) -> Result<(), OpenError> {
     let io = |source| OpenError::Io {
         path: path.to_owned(),

@@ -1,5 +1,5 @@
-//! The format of a store, in the name of an empty file: opening RocksDB to read the identity would already replay logs and
-//! write tables, which a newer format may not survive.
+//! The store format, kept in the name of an empty file: opening RocksDB to read the identity would already replay logs
+//! and write tables, which a newer format may not survive.
 
 use std::fs::{self, File};
 use std::path::Path;
@@ -12,7 +12,7 @@ pub(crate) const PREFIX: &str = "cartwheel.format-";
 
 /// Refuses a directory with a newer format, and changes nothing in it.
 pub(crate) fn check(path: &Path) -> Result<(), OpenError> {
-    // The opening reports a directory that can't be read.
+    // An unreadable directory is reported when the store is opened.
     let files = fs::read_dir(path).into_iter().flatten().flatten();
     let formats = files.filter_map(|file| {
         file.file_name()

@@ -1,6 +1,5 @@
-//! Finds damage in RocksDB's logs that RocksDB can't pass: 11.8.1 reads some damaged records again and again, so that
-//! a node with one flipped bit would neither start nor say why. Finds zeros, too, which it passes
-//! in silence.
+//! Finds log damage that RocksDB mishandles: 11.8.1 rereads some damaged records forever, so a node with one flipped
+//! bit would neither start nor say why. Also finds zeroed ranges, which RocksDB skips silently.
 //!
 //! The format: blocks of 32 KiB with records that never cross them, each with a masked CRC-32C, its length and its
 //! kind (<https://github.com/facebook/rocksdb/wiki/Write-Ahead-Log-File-Format>).
@@ -14,25 +13,24 @@ use crate::OpenError;
 
 const BLOCK_LEN: usize = 32 * 1024;
 
-/// The checksum, the length and the kind. Some kinds have a number of four bytes behind them, which counts for the
-/// checksum.
+/// The checksum, the length and the kind. Some kinds are followed by a four-byte number, which the checksum covers.
 const HEADER_LEN: usize = 7;
 const NUMBER_LEN: usize = 4;
 
-/// The place of the kind in the header.
+/// The offset of the kind in the header.
 const KIND_AT: u64 = 6;
 
-/// The kind of a record that is not divided.
+/// The kind of an unfragmented record.
 const WHOLE: u8 = 1;
 
-/// The kinds of nearly all records: nothing, and whole or divided records. RocksDB recognizes damage in these.
+/// The kinds of nearly all records: zero, whole and fragmented. RocksDB detects damage in these kinds.
 const USUAL_KINDS: std::ops::RangeInclusive<u8> = 0..=4;
 
 /// Checks the files that RocksDB reads first. A damaged manifest is refused.
 ///
-/// In a log of writes, such a record becomes one of a usual kind. Its checksum then tells RocksDB that it is damaged,
-/// unless only the kind was: recovery ends there, and the synced mark shows whether a synced write is lost. To cut the
-/// log there would hide the damage, and RocksDB would go on with the next log, behind a gap.
+/// In a write-ahead log, a damaged record of an unusual kind is given a usual kind. Unless only the kind was damaged,
+/// its checksum then fails: recovery ends there, and the synced mark shows whether a synced write is lost. Truncating
+/// the log would hide the damage, and RocksDB would continue with the next log, after a gap.
 pub(crate) fn check(path: &Path) -> Result<(), OpenError> {
     let io = |source| OpenError::Io {
         path: path.to_owned(),
@@ -57,7 +55,7 @@ pub(crate) fn lacks_logs(path: &Path) -> io::Result<bool> {
     Ok(manifest(path)?.is_some() && logs(path)?.is_empty())
 }
 
-/// The manifest that is in use, unless there is no database yet, or a file that RocksDB refuses.
+/// The current manifest; `None` if there is no database yet, or RocksDB would refuse its `CURRENT` file.
 fn manifest(path: &Path) -> io::Result<Option<PathBuf>> {
     let current = match fs::read(path.join("CURRENT")) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),

@@ -1,8 +1,8 @@
 //! A store that has lost synced writes, and is opened all the same (decision 22).
 //!
-//! Each family is flushed at its own times, and only the log makes them agree. Without it leaves and clocks may speak of
-//! records that are gone: the leaves would hide them from a rebuild, and the clocks would tell other owners that they
-//! were deleted.
+//! Each column family is flushed independently, and only the log keeps them consistent. Without the log, Merkle leaves
+//! and slice clocks may cover lost records: the leaves would hide these records from a rebuild, and the clocks would
+//! tell other owners that they were deleted.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use cartwheel::transfer::StoreState;
 use crate::engine::Engine;
 use crate::journal::Journal;
 
-/// Sums the leaves anew, removes the clocks, and marks the store for a rebuild. It reads all records.
+/// Recomputes the Merkle leaves, removes the slice clocks, and sets the store to rebuilding. Reads all records.
 pub(crate) fn note(engine: &Arc<Engine>, partitions: u32) -> Result<(), StoreError> {
     let (from, until) = ClockKey::RANGE;
     let clocks = engine.scan(Family::Meta, from, until, usize::MAX)?;
@@ -25,7 +25,7 @@ pub(crate) fn note(engine: &Arc<Engine>, partitions: u32) -> Result<(), StoreErr
     // One write: the synced mark shows the loss only until the next one.
     engine.write([&batch].into_iter())?;
     engine.sync()?;
-    // Else a power cut could bring back the mark that shows the loss.
+    // Otherwise a power cut could restore the synced mark that shows the loss.
     engine.sync_mark()
 }
 

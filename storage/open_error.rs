@@ -19,30 +19,30 @@ pub enum OpenError {
     /// The store is already open, in this process or another.
     #[error("{} is already open: only one process can use it", path.display())]
     AlreadyOpen { path: PathBuf },
-    /// It holds another node's data.
+    /// The store holds another node's data.
     #[error("{} belongs to {found}, not to {wanted}", path.display())]
     BelongsToAnotherNode {
         path: PathBuf,
-        /// The owner in the store.
+        /// The node id in the store.
         found: NodeId,
         wanted: NodeId,
     },
-    /// It holds another cluster's data.
+    /// The store holds another cluster's data.
     #[error("{} belongs to cluster {found}, not to {wanted}", path.display())]
     BelongsToAnotherCluster {
         path: PathBuf,
-        /// The owner in the store.
+        /// The cluster id in the store.
         found: ClusterId,
         wanted: ClusterId,
     },
-    /// It was created with another value of a setting that never changes.
+    /// The store was created with another value of a fixed setting.
     #[error("{} was created with {conflict}", path.display())]
     SettingDiffers {
         path: PathBuf,
         /// The setting, the store's value and the configured one.
         conflict: SettingConflict,
     },
-    /// It was written by a version with another format.
+    /// The store was written by a version with another format.
     #[error("{} has format {found}, but this version reads only format {supported}: start the version that wrote it", path.display())]
     UnknownFormat {
         path: PathBuf,
@@ -51,12 +51,8 @@ pub enum OpenError {
     },
     /// The store's identity has a wrong length or checksum.
     #[error("the identity of {} ({len} bytes) is damaged", path.display())]
-    DamagedIdentity {
-        path: PathBuf,
-        /// The length of the identity.
-        len: usize,
-    },
-    /// It holds data without an identity.
+    DamagedIdentity { path: PathBuf, len: usize },
+    /// The store holds data without an identity.
     #[error("{} holds data but no store identity", path.display())]
     NoIdentity { path: PathBuf },
     /// The recorded fixed settings can't be read.
@@ -69,14 +65,13 @@ pub enum OpenError {
         /// One of the other files.
         file: String,
     },
-    /// RocksDB refuses it.
+    /// RocksDB refuses to open the store.
     #[error("RocksDB can't open {}: {source}", path.display())]
     RocksDb {
         path: PathBuf,
-        /// RocksDB's reason.
         source: rocksdb::Error,
     },
-    /// The list of its files is damaged.
+    /// The manifest, RocksDB's list of files, is damaged.
     #[error("{} is damaged at byte {at}", path.display())]
     DamagedManifest {
         path: PathBuf,
@@ -96,20 +91,16 @@ pub enum OpenError {
         /// The number of the last readable write.
         found: u64,
     },
-    /// The logs are gone, and with them the writes that no table has.
-    #[error("{} has lost its files *.log, which hold the last writes", path.display())]
+    /// The write-ahead logs are missing, and with them the unflushed writes.
+    #[error("{} has lost its *.log files, which hold the last writes", path.display())]
     LogsMissing { path: PathBuf },
-    /// The logs lack writes that some tables have, so records, leaves and clocks are of different times.
-    #[error("the files *.log of {} lack writes that some of its tables have", path.display())]
+    /// The logs lack writes that some tables have, so records, Merkle leaves and slice clocks are inconsistent.
+    #[error("the *.log files of {} lack writes that some of its tables have", path.display())]
     FamiliesDiffer { path: PathBuf },
-    /// The system refuses it: a directory, a file or a thread.
+    /// The operating system refused a directory, a file or a thread.
     #[error("can't open {}: {source}", path.display())]
-    Io {
-        /// The path that can't be opened.
-        path: PathBuf,
-        source: io::Error,
-    },
-    /// Its identity can't be read or written.
+    Io { path: PathBuf, source: io::Error },
+    /// The store's identity can't be read or written.
     #[error("can't open {}: {source}", path.display())]
     Failed { path: PathBuf, source: StoreError },
 }
@@ -127,7 +118,7 @@ impl OpenError {
         }
     }
 
-    /// Whether the disk has no space for the opening, which may succeed later.
+    /// Whether the disk is too full to open the store. A later attempt may succeed.
     pub fn is_disk_full(&self) -> bool {
         is_disk_full(&self.to_string())
     }
@@ -155,7 +146,7 @@ impl OpenError {
     }
 }
 
-/// Whether the text of an error of a store tells of a full disk. The bindings give RocksDB's errors as text alone.
+/// Whether a store's error message reports a full disk. The bindings expose RocksDB's errors only as text.
 pub fn is_disk_full(error: &str) -> bool {
     error.contains("No space left on device")
 }

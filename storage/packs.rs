@@ -18,10 +18,10 @@ use rmp::Marker;
 use rmp::encode::ByteBuf;
 use rocksdb::{MergeOperands, Options};
 
-/// The family in packs: each record changes a leaf, and only the start reads them.
+/// The column family stored in packs: each record changes a Merkle leaf, and leaves are read only at startup.
 pub(crate) const PACKED: Family = Family::Trees;
 
-/// The leaves of 64 partitions take 2 MB for each n. A merge holds a few copies of one pack in memory.
+/// The leaves of 64 partitions take 2 MB per replication factor (n). A merge holds a few copies of one pack in memory.
 const PACK_MASK: u16 = 0xFFC0;
 
 /// The bytes of the two lengths of a small entry.

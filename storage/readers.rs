@@ -21,10 +21,9 @@ pub(crate) const READ_QUEUE_MAX: usize = 32 * LOADS_MAX + 1;
 /// The values that one reader reads at a time. More would leave the other readers without work.
 pub(crate) const LOADS_TOGETHER: usize = 32;
 
-/// Bytes of values that wait for others of the same request before the shard gets them.
+/// The most bytes of values that are held back for the rest of their request before the shard gets them.
 const DELIVERY_BYTES: usize = 1024 * 1024;
 
-/// A request to the readers.
 pub(crate) enum Request {
     Load(Load),
     Close,

@@ -1,7 +1,7 @@
-//! Returns the disk space of removed records.
+//! Reclaims the disk space of removed records.
 //!
-//! RocksDB compacts when new writes fill a level. Removals are small and fill none, so a store that has forgotten
-//! its deleted keys, or has handed slices to new owners, would keep its size until as much is written again.
+//! RocksDB compacts when new writes fill a level. Removals are small and fill none, so a store that has purged its
+//! tombstones, or drained slices to new owners, would keep its size until as much is written again.
 
 use std::path::Path;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
@@ -10,20 +10,20 @@ use std::{fs, io, thread};
 
 use crate::engine::{Engine, Entries};
 
-/// The time between two counts. The scrub removes records more often than this while it finds any.
+/// The sampling interval. GC purges records more often than this while it finds any.
 const COUNT_EVERY: Duration = Duration::from_secs(10);
 
-/// A compaction is due when one entry in so many is a removal. This bounds the entries rewritten per removal.
+/// A compaction is due when one in this many entries is a removal. This bounds the entries rewritten per removal.
 const ENTRIES_PER_REMOVAL: u64 = 8;
 
-/// A wave that does not slow down ends after so many counts: an hour.
+/// Compact after this many samples (one hour), even if deletes continue.
 const COUNTS_MAX: u32 = 360;
 
 /// Exists from the start of a compaction until it has succeeded.
 const MARK: &str = "cartwheel.compacting";
 
-/// The time without another attempt after one that has not succeeded. A damaged table or a full disk fails the store
-/// with the compaction, and the node must not end again right after each start.
+/// The backoff after a failed compaction. On a damaged table or a full disk the compaction fails the store, and the
+/// node must not crash again right after each start.
 const BACKOFF: Duration = Duration::from_secs(24 * 3600);
 
 /// Compacts the store after each wave of removals, until the sender of `closed` is dropped.
@@ -31,7 +31,7 @@ pub(crate) fn run(engine: &Engine, closed: &Receiver<()>) {
     let (mut waves, mark) = (Waves::default(), engine.path().join(MARK));
     while closed.recv_timeout(COUNT_EVERY) == Err(RecvTimeoutError::Timeout) {
         if let Err(error) = reclaim(engine, &mut waves, &mark) {
-            tracing::warn!(%error, "could not return the disk space of removed records");
+            tracing::warn!(%error, "could not reclaim the disk space of removed records");
         }
     }
 }
@@ -50,7 +50,7 @@ fn compact(engine: &Engine) -> bool {
     thread::scope(|scope| {
         scope.spawn(move || {
             while ended.recv_timeout(COUNT_EVERY) == Err(RecvTimeoutError::Timeout) {
-                // Its failure is that of the store, which the compaction reports.
+                // A failed flush fails the store, which the compaction reports.
                 let _ = engine.flush_if_idle();
             }
         });
@@ -59,11 +59,11 @@ fn compact(engine: &Engine) -> bool {
     })
 }
 
-/// Runs a compaction, which returns whether it has succeeded, unless a recent one has not.
+/// Runs `compact`, which returns whether it succeeded, unless a recent compaction failed.
 fn attempt(mark: &Path, compact: impl FnOnce() -> bool) -> io::Result<()> {
     let began = fs::metadata(mark).and_then(|mark| mark.modified());
     if began.is_ok_and(|began| began.elapsed().is_ok_and(|age| age < BACKOFF)) {
-        tracing::debug!(mark = %mark.display(), "a compaction waits, since the last one has not ended well");
+        tracing::debug!(mark = %mark.display(), "compaction postponed: the last one failed");
         return Ok(());
     }
     fs::write(
@@ -88,16 +88,16 @@ impl Entries {
 /// Finds the end of a wave of removals.
 #[derive(Default)]
 struct Waves {
-    /// The removals at the last count.
+    /// The removals at the last sample.
     removals: u64,
-    /// New removals between two counts, at most, since the last compaction.
+    /// The most new removals between two samples since the last compaction.
     peak: u64,
-    /// The counts in a row with many removals.
+    /// The consecutive samples with many removals.
     counts: u32,
 }
 
 impl Waves {
-    /// A wave has ended when its rate has fallen to an eighth: a few deletes go on in any store.
+    /// A wave has ended when its rate has fallen to an eighth of the peak: every store has a few ongoing deletes.
     fn has_ended(&mut self, entries: Entries) -> bool {
         let (removals, are_many) = (entries.removals, entries.has_many_removals());
         let new = removals.saturating_sub(self.removals);

@@ -26,7 +26,6 @@ use crate::{OpenError, creation, directory, format, loss, reclaim};
 /// The cause of failure after a thread has panicked.
 const THREAD_ENDED: &str = "a thread of the store has ended";
 
-/// The options for opening a store.
 #[derive(Clone, Debug)]
 pub struct OpenOptions {
     /// The directory, created if missing.
@@ -42,16 +41,16 @@ pub struct OpenOptions {
     pub new_store_id: StoreId,
     /// The capacity of the block cache in bytes.
     pub block_cache_bytes: usize,
-    /// Bytes of new writes in memory before they go to a sorted file.
+    /// The bytes of writes held in memory before a flush.
     pub memtable_bytes: usize,
     /// The limit of open files; `None` for no limit.
     pub open_files_max: Option<u32>,
     /// The free bytes below which puts are refused; zero for [`DiskUsage::default_reserve`].
     pub reserve_bytes: u64,
-    /// The names of the extensions with data here. The data of others stays unchanged.
+    /// The names of the extensions with data in this store. The data of other extensions stays unchanged.
     pub extensions: Vec<&'static str>,
-    /// Whether to open a store whose log has lost synced writes. Its mark says then that it has to be rebuilt: set it
-    /// only if other owners have them.
+    /// Whether to open a store whose log has lost synced writes. The store is then set to rebuilding: use this only if
+    /// other owners have the lost writes.
     pub accept_lost_writes: bool,
 }
 
@@ -63,7 +62,7 @@ pub struct RocksStore {
     commands: SyncSender<Command>,
     requests: SyncSender<Request>,
     threads: Mutex<Vec<JoinHandle<()>>>,
-    /// The threads that return and sample disk space. Each ends with its sender.
+    /// The threads that reclaim and sample disk space. Each ends when its sender is dropped.
     background: Mutex<Vec<(SyncSender<()>, JoinHandle<()>)>>,
     disk: Arc<DiskWatch>,
     identity: Identity,
@@ -108,7 +107,6 @@ impl RocksStore {
             .map_err(|source| OpenError::Io { path, source })
     }
 
-    /// The identity of the store.
     pub fn identity(&self) -> Identity {
         self.identity
     }

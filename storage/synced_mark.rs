@@ -45,7 +45,7 @@ impl SyncedMark {
         Ok((Self { file }, known))
     }
 
-    /// Records durably that synced writes are lost, whichever the database finds. The next sync ends that.
+    /// Records durably that synced writes are lost, whatever the database recovers. The next sync clears this.
     pub(crate) fn set_beyond_all(path: &Path) -> io::Result<()> {
         let (mark, _) = Self::open(path)?;
         mark.set(BEYOND_ALL)?;

@@ -9,7 +9,6 @@ use rocksdb::{
 
 use crate::packs;
 
-/// The resource limits of a store.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Resources {
     pub(crate) block_cache_bytes: usize,
@@ -21,8 +20,8 @@ pub(crate) struct Resources {
 
 const MIB: usize = 1024 * 1024;
 
-/// A new key passes the filters of up to ten tables before it is written. With the usual ten bits, one in twenty then
-/// waited for a needless read of a block; with these it is one in a hundred (decision 62).
+/// A new key passes the filters of up to ten tables before it is written. With the usual ten bits, one new key in
+/// twenty waited for a needless block read; with 14 bits, one in a hundred (decision 62).
 const BLOOM_BITS_PER_KEY: f64 = 14.0;
 
 /// The share of a memtable used for its Bloom filter. Most keys read before a write are in no memtable:
@@ -36,25 +35,25 @@ const BLOCK_HASH_RATIO: f64 = 0.75;
 fn memtable_bytes(family: Family, objects: usize) -> usize {
     match family {
         Family::Objects => objects,
-        // A leaf is written again and again: the fewer flushes, the fewer of its sums reach a table.
+        // A Merkle leaf is rewritten often: the fewer flushes, the fewer of its versions reach a table.
         Family::Trees => 8 * MIB,
         Family::Hints | Family::Extension(_) => 8 * MIB,
         Family::Meta => MIB,
     }
 }
 
-/// Tables that wait before they are merged into the next level. RocksDB's default of four merges the same records twice
-/// as often, for an eighth more of the time that it takes to write one. Reads pass these tables by their filters.
+/// The level-0 tables that trigger a compaction. RocksDB's default of four compacts the same records twice as often,
+/// which adds an eighth to the time per record written. Reads skip these tables by their Bloom filters.
 const WAITING_TABLES: i32 = 8;
 
-/// Fewer than for records: a compaction holds a pack from each waiting table in memory.
+/// Fewer than for records: a compaction holds a pack from each level-0 table in memory.
 const WAITING_PACK_TABLES: i32 = 4;
 
-/// The waiting tables from which writes slow down, and stop. A restart adds up to sixteen small ones.
+/// The level-0 table counts at which writes slow down, and stop. A restart adds up to sixteen small tables.
 const SLOWING_TABLES: i32 = 32;
 const STOPPING_TABLES: i32 = 48;
 
-/// One is filled while two are flushed, so that one slow flush does not stall writes.
+/// One memtable is filled while two are flushed, so that one slow flush does not stall writes.
 const MEMTABLES_MAX: i32 = 3;
 
 /// With eight such pieces in place of one memtable, the commit thread takes a quarter less time.
@@ -67,8 +66,8 @@ const WAL_BYTES_MAX: u64 = 64 * MIB as u64;
 /// One flush and one compaction: on two cores more would compete with the shards.
 const BACKGROUND_JOBS: i32 = 2;
 
-/// Tables go to the disk in pieces of this size, each after the one before: a sync of the log queues behind one piece,
-/// and not behind a whole table (decision 63).
+/// Tables are synced in consecutive pieces of this size: a sync of the log waits for one piece, not for a whole table
+/// (decision 63).
 const BYTES_PER_SYNC: u64 = 128 * 1024;
 
 /// RocksDB's diagnostic log: a few megabytes suffice.
@@ -81,11 +80,11 @@ const FILES_BESIDE_TABLES: u32 = 48;
 /// RocksDB's minimum.
 const OPEN_TABLES_MIN: u32 = 20;
 
-/// The options of the whole database. With `chains_logs` each log names the end of the one before, and recovery stops
-/// where that is missing: else it goes on behind the gap (`findings/rocksdb-recovers-behind-a-gap.sh`).
+/// The options of the whole database. With `chains_logs` each log records the end of the previous log, and recovery
+/// stops if that end is missing. Otherwise it continues after the gap (`findings/rocksdb-recovers-behind-a-gap.sh`).
 pub(crate) fn database(chains_logs: bool, preallocates: bool) -> Result<Options, rocksdb::Error> {
-    // The bindings have no methods for these. The strict one lets the pieces of a table wait for each other.
-    // What a start recovers from the log is flushed: replies count it as synced.
+    // The bindings have no methods for these options. The strict option makes each piece of a table wait for the
+    // previous piece. Writes recovered from the log are flushed at startup: replies count them as synced.
     let named = format!(
         "strict_bytes_per_sync=true;avoid_flush_during_recovery=false;track_and_verify_wals={chains_logs};allow_fallocate={preallocates}"
     );
@@ -98,7 +97,7 @@ pub(crate) fn database(chains_logs: bool, preallocates: bool) -> Result<Options,
     options.set_max_background_jobs(BACKGROUND_JOBS);
     options.set_bytes_per_sync(BYTES_PER_SYNC);
     options.set_writable_file_max_buffer_size(BYTES_PER_SYNC);
-    // Else the last reader of an old memtable or file frees it, which may be a shard.
+    // Otherwise the last reader of an old memtable or file frees it, and that reader may be a shard.
     options.set_avoid_unnecessary_blocking_io(true);
     options.set_max_log_file_size(INFO_LOG_BYTES_MAX);
     options.set_keep_log_file_num(INFO_LOGS_KEPT);
@@ -127,7 +126,7 @@ pub(crate) fn families(families: &[Family], resources: Resources) -> Vec<ColumnF
         let memtable_bytes = memtable_bytes(*family, resources.memtable_bytes);
         let mut options = family_options(memtable_bytes, &cache);
         match family {
-            // A delivered hint leaves a tombstone, which every pull reads until a compaction drops it.
+            // A delivered hint leaves a RocksDB tombstone, which every pull reads until a compaction drops it.
             Family::Hints => options.add_compact_on_deletion_collector_factory(128, 64, 0.5),
             Family::Trees => tune_for_leaves(&mut options, &cache),
             Family::Objects => divide_memtable(&mut options, memtable_bytes),
@@ -153,7 +152,7 @@ fn family_options(memtable_bytes: usize, cache: &Cache) -> Options {
     options.set_level_zero_file_num_compaction_trigger(WAITING_TABLES);
     options.set_level_zero_slowdown_writes_trigger(SLOWING_TABLES);
     options.set_level_zero_stop_writes_trigger(STOPPING_TABLES);
-    // Nine tenths of the data are in the last level; what is above is soon merged again.
+    // Nine tenths of the data are in the last level; the upper levels are soon compacted again.
     options.set_compression_type(DBCompressionType::None);
     options.set_bottommost_compression_type(DBCompressionType::Lz4);
     options
@@ -168,9 +167,9 @@ fn divide_memtable(options: &mut Options, bytes: usize) {
     options.set_max_write_buffer_number(MEMTABLES_MAX * pieces as i32);
 }
 
-/// Every record writes a leaf, and leaves are read at the start alone: so an insert only appends, and the
-/// flush sorts. In a sorted memtable it costs as much as that of the record. Sums are random bytes, which
-/// don't compress, and nobody looks for a single leaf.
+/// Every record writes a Merkle leaf, and leaves are read only at startup, so an insert only appends, and the flush
+/// sorts. In a sorted memtable, inserting the leaf costs as much as inserting the record. Hashes don't compress, and
+/// leaves have no point lookups.
 fn tune_for_leaves(options: &mut Options, cache: &Cache) {
     let mut table = BlockBasedOptions::default();
     table.set_block_cache(cache);

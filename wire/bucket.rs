@@ -15,8 +15,8 @@ pub struct Bucket {
     pub id: BucketId,
     /// The name for clients.
     pub name: String,
-    /// The number of owners of each record. In a cluster with fewer members each of them owns all, and a quorum
-    /// needs no more than there are.
+    /// The replication factor: owners of each record. In a cluster with fewer members, every member owns every record,
+    /// and quorums are capped at their number.
     pub n: u8,
     /// The owners that must reply to a read.
     pub r: QuorumKind,
@@ -28,7 +28,7 @@ pub struct Bucket {
     pub pw: u8,
     /// The acknowledgements of a write that must be synced; a synced bucket syncs all.
     pub dw: u8,
-    /// Whether only owners count for these numbers, and no fallbacks.
+    /// Strict quorum: only owners count, and no fallbacks.
     pub strict: bool,
     /// The rule for concurrent values.
     pub conflict: ConflictRule,
@@ -93,7 +93,7 @@ impl Bucket {
             }
     }
 
-    /// Checks a policy against the limits and the number of members. A small cluster is taken for one that grows.
+    /// Checks a policy against the limits and the number of members. A small cluster is assumed to grow.
     pub fn check(&self, members: usize) -> Result<(), BucketError> {
         self.check_name()?;
         let most = u8::try_from(members).unwrap_or(limits::N_MAX);
@@ -139,7 +139,7 @@ impl Bucket {
         Ok(())
     }
 
-    /// The quorum of one request among so many owners: the bucket's values with the request's overrides.
+    /// The quorum of one request among `owners` owners: the bucket's values with the request's overrides.
     ///
     /// The bucket's own values shrink with the cluster. A request that names more copies than there can be is refused.
     pub fn quorum(&self, options: &QuorumOptions, owners: u8) -> Result<Quorum, RequestError> {

@@ -12,7 +12,7 @@ pub const ENABLED: bool = cfg!(feature = "failpoints");
 pub enum PlantedBug {
     /// A replica acknowledges a record that it has only queued.
     AcknowledgeBeforeWrite = 1,
-    /// A replica looks for a record in the store and forgets what is queued.
+    /// A replica looks for a record in the store and ignores queued writes.
     SkipTheOverlay = 2,
     /// A shard mints under the origin of its last incarnation.
     ReuseAnOrigin = 3,
@@ -36,8 +36,7 @@ pub enum PlantedBug {
     TakeAnythingForACorrupt = 12,
     /// A corrupt record is never repaired.
     LeaveTheCorrupt = 13,
-    /// A shard that found a corrupt record keeps the origin whose dots it may have forgotten, and claims
-    /// to know them.
+    /// A shard that found a corrupt record keeps the origin whose dots it may have lost, and claims to know them.
     ClaimForgottenDots = 14,
     /// An owner that is found stale after the reply to the client gets no repair.
     DropTheLateRepair = 15,
@@ -89,7 +88,7 @@ pub enum PlantedBug {
     AnswerARepeatAtOnce = 38,
     /// A delete mints no dot, so that its context is that of the read before it.
     MintNoDotForADelete = 39,
-    /// A merge forgets the ghosts of both records.
+    /// A merge drops the dedup ids of both records.
     ForgetDedupIdsAtAMerge = 40,
     /// A merge keeps one dot of a write that has several, and treats the others as replaced.
     DropAliasesAtAMerge = 41,
@@ -107,9 +106,9 @@ pub enum PlantedBug {
     StandInWithoutAHint = 47,
     /// A hint is removed although its record has changed since the delivery.
     RemoveAnyHint = 48,
-    /// A fallback that has handed a record over keeps the origin of its dots.
+    /// A fallback that has handed off a record keeps the origin of its dots.
     KeepTheOriginOfAReleased = 49,
-    /// A member list forgets removed members, and an outdated list brings them back.
+    /// A member list drops removed members, and an outdated list brings them back.
     DropATombstone = 50,
     /// A restarted node delivers none of the hints that it has recorded before.
     ForgetHintsAtARestart = 51,
@@ -119,7 +118,7 @@ pub enum PlantedBug {
     LeaveOutTheLeaves = 53,
     /// A context has a later stamp than the value that it comes with.
     AnswerALaterStamp = 54,
-    /// A comparison of trees overlooks the last child of each node.
+    /// An anti-entropy exchange skips the last child of each tree node.
     OverlookTheLastChild = 55,
     /// A node joins the clock of a peer before it has the peer's records.
     JoinTheClockFirst = 56,
@@ -129,41 +128,41 @@ pub enum PlantedBug {
     CountTheUnwritten = 58,
     /// A node joins the clock of a peer that could not read all its records.
     JoinWhatWasUnreadable = 59,
-    /// The record of a deleted key goes after a time, whoever has not seen the delete.
+    /// A tombstone is purged after a fixed time, even if an owner has not seen the delete.
     ForgetByTime = 60,
-    /// The floor of a slice leaves out an owner that is away.
+    /// The floor of a slice omits an owner that is down.
     ForgetWithoutTheAway = 61,
     /// A store that has lost its data replies that it has no record.
     ReadTheEmpty = 62,
     /// An origin is closed though a shard draws from it.
     CloseWhatIsInUse = 63,
-    /// An origin is closed while a fallback is away that may have a write of it.
+    /// An origin is closed while a fallback that may have one of its writes is down.
     CloseWithoutTheAway = 64,
-    /// A record loses the counters of replaced writes that other owners may still have.
+    /// A record is pruned of the counters of superseded writes that other owners may still have.
     SettleAboveTheFloor = 65,
     /// A store that was restored from an old copy replies to reads at once.
     TrustTheRestored = 66,
-    /// Reads turn to the new owners of a slice before these have copied its records.
+    /// Reads switch to the new owners of a slice before its transfer is complete.
     ReadBeforeTheCopy = 67,
     /// A node removes records for former owners without a copy on the current ones.
     RetireByTheLayout = 68,
-    /// A write needs no quorum of the old owners while these reply to reads.
+    /// A write needs no quorum of the old owners while they still serve reads.
     WriteToTheNewAlone = 69,
     /// A replica counts for operations that began under an earlier layout.
     CountTheLate = 70,
     /// A voter agrees to two layouts for one epoch.
     CommitTwice = 71,
-    /// A clock claims writes whose records the node has given away.
+    /// A slice clock claims writes whose records the node has handed off and removed.
     KeepTheClockOfAReleased = 72,
-    /// A node that compares its records takes those that its peer holds back for forgotten ones.
+    /// An exchange treats records that the peer holds back as purged.
     TakeTheHeldBackForGone = 73,
-    /// A member that was declared lost is admitted when it comes back.
+    /// A force-removed member is admitted when it comes back.
     AdmitTheLost = 74,
-    /// Requests need a quorum of the old owners, those that are lost for good included.
+    /// Requests need a quorum of the old owners, force-removed ones included.
     CountTheLost = 75,
     /// A quorum of each zone is a majority of all owners, wherever they are.
     CountZonesTogether = 76,
-    /// A replaced write leaves no ghost, though other attempts of it may exist.
+    /// A superseded write leaves no dedup id, though other attempts of it may exist.
     DropDedupIdsAtOnce = 77,
     /// A record is taken however long it was in flight, though its origin may be closed by now.
     CloseWithoutTheFence = 78,
@@ -171,21 +170,21 @@ pub enum PlantedBug {
     JoinTheClockOfTheEnd = 79,
     /// An exchange keeps a value that the peer has processed and lacks.
     KeepTheCovered = 80,
-    /// The scrub removes no ghosts.
+    /// The scrub removes no dedup ids.
     KeepTheDedupIds = 81,
     /// A pull names a node of a tree together with its ancestor.
     PullOverlappingNodes = 82,
-    /// A pull ends with its first reply, though that names a key to go on from.
+    /// A pull ends with its first reply, though the reply has a cursor.
     LoseTheCursor = 83,
     /// The context of a read in a buffered bucket names first attempts by their dots alone.
     NameNoUnsyncedId = 84,
     /// A peer that rebuilds gets no record that is only queued.
     RebuildWithoutTheQueued = 85,
-    /// A new store whose records are only queued tells its peers that it is empty.
+    /// A rebuilding store whose records are only queued tells its peers that it is empty.
     CallTheQueuedEmpty = 86,
     /// A rebuild waits for an owner that an operator has removed.
     WaitForTheRemoved = 87,
-    /// A former owner hands on no slice behind one that it can't read.
+    /// Cleanup drains no slice after one that it can't read.
     StopAtTheDamaged = 88,
     /// The context of a put covers the obsolete dots of other clients, without what their writes have replaced.
     CoverTheWritesOfOthers = 89,
@@ -203,7 +202,7 @@ pub enum PlantedBug {
     EvictRetriedDedupIds = 95,
     /// The context of a read of a minority lacks the ids of its values.
     NameNoIdAfterAWeakRead = 96,
-    /// A change goes on although its new owners were removed before they had copied.
+    /// A layout change continues although its new owners were removed before their transfers completed.
     SettleOnTheLost = 97,
     /// A node takes puts and transfers however full its disk is.
     IgnoreAFullDisk = 98,
@@ -372,7 +371,7 @@ mod switched {
         REPAIRS_READS.set(on);
     }
 
-    /// Whether reads write back what owners lack.
+    /// Whether read repair is on.
     pub fn repairs_reads() -> bool {
         REPAIRS_READS.get()
     }
@@ -381,7 +380,7 @@ mod switched {
 #[cfg(feature = "failpoints")]
 pub use switched::{repairs_reads, switch_read_repair};
 
-/// Reads always write back what owners lack in a build without the feature.
+/// Read repair is always on in a build without the feature.
 #[cfg(not(feature = "failpoints"))]
 pub const fn repairs_reads() -> bool {
     true

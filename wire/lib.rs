@@ -1,4 +1,4 @@
-//! What clients and nodes of Cartwheel share: frames, the messages of clients, and the types and limits in them.
+//! The protocol that Cartwheel's clients and nodes share: frames, client messages, and their types and limits.
 //!
 //! The core re-exports each module under the same name. `docs/PROTOCOL.md` describes the bytes.
 

@@ -23,11 +23,10 @@ pub const SIBLINGS_CEILING: u32 = 1000;
 /// The largest record a put may leave; merges may exceed it.
 pub const RECORD_LEN_MAX: usize = 16 * 1024 * 1024;
 
-/// The largest record that moves between nodes: a merge of full records from the most owners, and as
-/// much as one of them for dots and counters. Each owner takes puts until its own record is full,
-/// whatever the others hold, and of all values that it has minted, only those live in its own record are
-/// live anywhere. So n owners make at most n times a full record, in any order of merges. Only an owner
-/// that has lost its record takes as much again.
+/// The largest record that moves between nodes: a merge of full records from the most owners, plus one more for dots
+/// and counters. Each owner takes puts until its own record is full, whatever the other owners hold, and a value that
+/// it has minted is live elsewhere only if it is live in its own record. So n owners make at most n full records, in
+/// any order of merges. Only an owner that has lost its record takes as much again.
 pub const RECORD_LEN_CEILING: usize = (N_MAX as usize + 1) * RECORD_LEN_MAX;
 
 /// Content type and metadata of one value together, with two bytes for each pair: S3's limit
@@ -40,7 +39,7 @@ pub const BUCKET_NAME_LEN_MAX: usize = 64;
 /// The most owners a key may have.
 pub const N_MAX: u8 = 15;
 
-/// The owners of a key in a bucket that names no other number: the paper's common choice (6.1).
+/// The default replication factor: the paper's common choice (6.1).
 pub const N_DEFAULT: u8 = 3;
 
 /// The longest encoded context: a thousand origins; more means that no client ever read the key.
@@ -66,8 +65,8 @@ pub const CLIENT_FRAME_LEN_MAX: u32 = 10 * 1024 * 1024;
 /// record can be read whole.
 pub const ANSWER_VALUES_LEN_MAX: usize = 3 * RECORD_LEN_MAX;
 
-/// The longest frame sent to a client: the most values, contexts as long as those of a whole batch, and
-/// an account of the request. Items of a batch that would not fit get `AnswerTooLarge`.
+/// The longest frame sent to a client: the most values, the contexts of a whole batch, and an `Explain`. Items of a
+/// batch that would not fit get `AnswerTooLarge`.
 pub const ANSWER_FRAME_LEN_MAX: u32 = 64 * 1024 * 1024;
 
 /// The longest frame between nodes; longer ones are split into chunks.
@@ -118,15 +117,15 @@ pub const UNFINISHED_SHARE_BYTES: usize = 64 * 1024;
 /// The most operations in flight in one coordinator.
 pub const OPERATIONS_MAX: usize = 16 * 1024;
 
-/// The longest time by which a reply precedes the sender's deadline: its way to the sender, on a busy
-/// machine or from the next data centre.
+/// The longest time by which a reply precedes the sender's deadline: its travel time to the sender, on a busy machine
+/// or from the next data centre.
 pub const REPLY_TRAVEL_TIME: Duration = Duration::from_millis(10);
 
-/// The divisor that bounds this time for a short request: of 50 ms it keeps 45.
+/// The divisor that bounds the travel time of a short request: a timeout of 50 ms keeps 45 ms.
 pub const REPLY_TRAVEL_SHARE: u32 = 10;
 
-/// The time after its deadline in which a forwarded write is still taken. Two nodes measure its age, and they know the
-/// time of the cluster only to within half of a round trip.
+/// The time after its deadline in which a forwarded write is still accepted. Two nodes measure its age, and they know
+/// the cluster time only to within half of a round trip.
 pub const FORWARD_AGE_TOLERANCE: Duration = Duration::from_millis(500);
 
 /// The most bytes held by the operations of one coordinator: values to be written, and records read for
@@ -162,32 +161,31 @@ pub const FORWARD_CREDITS: u32 = 4 * 1024;
 /// requests, since a forward carries one value and not a whole record.
 pub const FORWARD_CREDIT_BYTES: usize = 32 * 1024 * 1024;
 
-/// Calls in flight from one node to one peer, and from a peer's connection here: agreements, listings,
-/// and everything else that is one request with one reply.
+/// Calls in flight from one node to one peer, and from a peer's connection to this node: Paxos, listings, and every
+/// other single request with one reply.
 pub const BACKGROUND_CREDITS: u32 = 64;
 
-/// Missed records that an owner gets at the same time, as long as no client feels it: enough to share the
-/// syncs of its disk, and few beside the credits of its clients.
+/// Hinted records in flight to one owner, unless client load throttles them: enough to share the syncs of its disk, and
+/// few compared with the credits of its clients.
 pub const HANDOFFS_MAX: u16 = 256;
 
 /// The most hints that a node reads at once to count them.
 pub const HINT_SCAN_ENTRIES_MAX: usize = 16 * 1024;
 
-/// Bytes of hints after which such a range ends: listings wait a few milliseconds for the reader.
+/// Bytes of hints after which such a scan ends: listings wait a few milliseconds for the reader.
 pub const HINT_SCAN_BYTES_MAX: usize = 1024 * 1024;
 
-/// Calls to extensions in flight from one node to one peer, and from a peer's connection here: a
-/// class of their own, so that a silent extension holds up no agreement.
+/// Calls to extensions in flight from one node to one peer, and from a peer's connection to this node: a separate
+/// class, so that a silent extension does not block Paxos.
 pub const EXTENSION_CREDITS: u32 = 64;
 
-/// Ghosts in one record, and in one context. Beyond that the oldest is dropped: then a value that was
-/// replaced or deleted may come back, and nothing is lost. Each costs 8 bytes of every write to its key.
-/// Of 300 000 random schedules with retries, a value came back for good in two with 4 ghosts, and in
-/// none with 8.
+/// Dedup ids in one record, and in one context. Beyond that the oldest is dropped: then a superseded or deleted value
+/// may come back, but nothing is lost. Each id costs 8 bytes of every write to its key. In 300 000 random schedules
+/// with retries, a value came back permanently in two with 4 ids, and in none with 8.
 pub const DEDUP_IDS_MAX: usize = 8;
 
-/// The most ids of retried writes that a record keeps beside its last ghosts, each until tombstone GC has passed its
-/// write. Each costs 24 bytes of every write to its key.
+/// The most dedup ids of retried writes that a record keeps in addition, each until tombstone GC has passed its write.
+/// Each costs 24 bytes of every write to its key.
 pub const RETRIED_DEDUP_IDS_MAX: usize = 256;
 
 /// Finished requests that a shard remembers, so that a retry gets its first reply.
@@ -197,13 +195,13 @@ pub const FINISHED_REQUESTS_MAX: usize = 4096;
 /// list: a superfluous origin does no harm.
 pub const CORRUPT_KEYS_MAX: usize = 1024;
 
-/// Counters that a record keeps, though every owner has processed them. A start of all nodes adds one for each owner.
+/// Counters that a record may keep without being pruned. A restart of all nodes adds one for each owner.
 pub const COUNTERS_KEPT_MAX: usize = 16;
 
-/// Starts of a node that its store remembers, and as many of its other stores.
+/// The node starts that a store remembers, and also the most earlier stores of its node that it remembers.
 pub const STARTS_KEPT_MAX: usize = 64;
 
-/// Keys of which a shard remembers what their record had seen. Others wait until there is room.
+/// Keys that a shard tracks for pruning. Other keys wait for a free slot.
 pub const PRUNING_KEYS_MAX: usize = 1024;
 
 /// Bytes of records that wait for the committer in one shard before more are refused.
@@ -213,17 +211,16 @@ pub const UNWRITTEN_BYTES_MAX: usize = 256 * 1024 * 1024;
 /// readers' queue.
 pub const LOADS_MAX: usize = 512;
 
-/// Bytes of leaves that a starting shard reads at once: those of a node with ten million keys take seven
-/// megabytes.
+/// Bytes of Merkle leaves that a starting shard reads at once: the leaves of ten million keys take seven megabytes.
 pub const LEAF_LOAD_BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// Nodes of trees whose children a peer reads at once: their sums take 36 KiB.
+/// Tree nodes whose children a peer reads at once: their sums take 36 KiB.
 pub const TREE_NODES_MAX: usize = 1024;
 
-/// Bytes of records that an owner reads for one request of another: a tenth of a second of a slow disk.
+/// Bytes of records that an owner reads for one anti-entropy request: a tenth of a second of a slow disk.
 pub const COMPARED_BYTES_MAX: usize = 8 * 1024 * 1024;
 
-/// Bytes of fingerprints in such a request. Those of one node may exceed them.
+/// Bytes of fingerprints in an anti-entropy request. A single tree node may exceed the limit.
 pub const FINGERPRINTS_LEN_MAX: usize = CHUNK_LEN;
 
 /// Operations that wait for one key to be loaded.
@@ -269,25 +266,24 @@ pub const BRIDGE_CONNECTIONS_MAX: usize = 1024;
 /// The digest of a full list has 180 KiB.
 pub const MEMBERS_MAX: usize = 4096;
 
-/// Bytes of members in one message of gossip: one chunk, so that requests never wait behind a long list.
+/// Bytes of members in one gossip message: one chunk, so that requests never wait for a long list.
 pub const GOSSIP_LEN_MAX: usize = CHUNK_LEN;
 
 /// Intervals between heartbeats that a node remembers of each member: a minute, so that the suspicion
 /// follows a change of the network within that time.
 pub const BEAT_INTERVALS_MAX: usize = 64;
 
-/// Bytes of the requests for buckets that a node has not heard of, while it asks the others: as many as one connection may
-/// hold. There are few, since a new bucket is told to all nodes at once.
+/// Bytes of requests for unknown buckets that a node holds while it asks its peers: as many as one connection may hold.
+/// Such requests are rare, since a new bucket is announced to all nodes at once.
 pub const UNKNOWN_BUCKET_BYTES_MAX: usize = SESSION_BYTES_MAX;
 
-/// Bytes that each of them counts beside its key and value.
+/// Bytes that each such request counts in addition to its key and value.
 pub const UNKNOWN_BUCKET_REQUEST_LEN: usize = 1024;
 
 /// The most buckets of a cluster: every node keeps them all in memory.
 pub const BUCKETS_MAX: usize = 1024;
 
-/// Bytes of records that are queued for one observer of an extension, beside the number that it chose
-/// itself.
+/// Bytes of records queued for one observer of an extension, in addition to its own limit on their number.
 pub const OBSERVED_BYTES_MAX: usize = 32 * 1024 * 1024;
 
 /// The most notices in one batch for an observer of an extension.
@@ -322,15 +318,15 @@ pub const EXTENSION_DELAY_MIN: Duration = Duration::from_millis(100);
 /// ended.
 pub const EXTENSION_DELAY_MAX: Duration = Duration::from_secs(10);
 
-/// The longest name of a zone: every node keeps those of all others.
+/// The longest name of a zone: every node keeps the zones of all others.
 pub const ZONE_LEN_MAX: usize = 64;
 
 /// The greatest ratio between the shares of two nodes: more is probably a wrong unit.
 pub const CAPACITY_MAX: u32 = 1_000_000;
 
-/// The changes of the layout that its history keeps: every node has it in memory, and each layout carries it.
+/// The layout changes that the history keeps: every node has it in memory, and each layout carries it.
 pub const EPOCHS_KEPT_MAX: usize = 50;
 
-/// The numbers that a new lineage of layouts leaves out: lost members that go on without the others commit fewer epochs
-/// until they are told.
+/// The epoch numbers that a new lineage skips: more than force-removed members can commit on their own before they
+/// learn of their removal.
 pub const EPOCHS_PER_LINEAGE: u64 = 1_000_000;

@@ -25,7 +25,6 @@ pub enum CursorError {
     NoPartition {
         /// The partition of the cursor.
         partition: u16,
-        /// The number of partitions.
         partitions: u32,
     },
 }

@@ -11,9 +11,9 @@ pub enum MemberState {
     Joining,
     /// The node is a member, whether it is up or not.
     Active,
-    /// The node is to hand over its data.
+    /// The node is to be decommissioned.
     Leaving,
-    /// The node is no member any more. The entry stays, or an outdated list would bring the node back.
+    /// The node is no longer a member. The entry stays, or an outdated list would bring the node back.
     Removed,
 }
 

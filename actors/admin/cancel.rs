@@ -1,4 +1,4 @@
-//! The cancellation of an open change of the layout. `src/cluster/cancel.rs` decides.
+//! Cancels a layout change in progress. The logic is in `src/cluster/cancel.rs`.
 
 use cartwheel::message::client::{ClusterDescription, RequestError};
 use cartwheel::message::layout::CancelVote;
@@ -9,7 +9,7 @@ use super::layout::LayoutAdmin;
 use crate::cluster::{Follow, VOTE_TIMEOUT};
 
 impl LayoutAdmin {
-    /// Collects the votes of the old members. The other nodes fetch the new layout when gossip tells them of it.
+    /// Collects the votes of the old members. The other nodes learn of the new layout by gossip, and fetch it.
     pub(super) async fn cancel(self) -> Result<ClusterDescription, RequestError> {
         self.exchange_members().await?;
         let (ring, gossip) = (self.ring.current(), self.members.current());

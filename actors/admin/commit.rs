@@ -1,4 +1,4 @@
-//! The commit of a layout, which the members of the current one agree on (`src/layout/paxos/`).
+//! Commits a layout by Paxos among the members of the current layout (`src/layout/paxos/`).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use super::{LayoutAdmin, flatten};
 use crate::bridge::CallError;
 use crate::cluster::{Follow, FollowChosen, Proposer, VOTE_TIMEOUT};
 
-/// The refusal of a commit whose members have agreed on another epoch, which may have some that are lost.
+/// The error for a commit that another proposal has superseded. The winning epoch may still include `lost` nodes.
 fn overtaken(epoch: &Epoch, lost: &[NodeId]) -> RequestError {
     let members = epoch.members.iter().map(|member| member.node);
     let lost = members.filter(|node| lost.contains(node));
@@ -24,7 +24,7 @@ fn overtaken(epoch: &Epoch, lost: &[NodeId]) -> RequestError {
     let force_remove = |are: &str, them: &str| {
         let names = lost.join(", ");
         format!(
-            "{names} {are} there, so give {them} up with `cluster remove`, and let a new node join first if that is refused; "
+            "{names} {are} there, so force-remove {them} with `cluster remove` (if that is refused, join a new node first); "
         )
     };
     let advice = match lost.len() {
@@ -34,16 +34,16 @@ fn overtaken(epoch: &Epoch, lost: &[NodeId]) -> RequestError {
     };
     let number = epoch.number;
     let cause = format!(
-        "another commit was first, or an earlier one that had seemed to fail, and epoch {number} has its members: {advice}commit again once that is settled"
+        "commit superseded by another commit (perhaps an earlier one that seemed to fail), which is now epoch {number}: {advice}commit again once that epoch is stable"
     );
     RequestError::LayoutRefused { cause }
 }
 
-/// The time that a member has to agree with the others.
+/// The timeout for a member that proposes on behalf of this node.
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl LayoutAdmin {
-    /// Starts the next layout: with the members that operators have admitted, or without members that are lost for good.
+    /// Commits the next layout: with the staged changes, or without permanently lost members.
     pub(super) async fn commit(self, commit: LayoutCommit) -> Result<PlannedLayout, RequestError> {
         let LayoutCommit {
             without: lost,
@@ -70,8 +70,8 @@ impl LayoutAdmin {
         }
     }
 
-    /// Returns the layout that the members agree on, which this node follows from then on. It may be another one.
-    /// `timeout` is the time for each vote.
+    /// Runs Paxos, then adopts and returns the chosen epoch, which may differ from `next`. `timeout` applies to each
+    /// vote.
     pub(super) async fn agree(
         &self,
         ring: &Ring,
@@ -87,7 +87,7 @@ impl LayoutAdmin {
         Ok(epoch)
     }
 
-    /// The layout of those that are left, if none of the others replies.
+    /// Plans a layout of the surviving members. Fails if a `lost` node replies.
     async fn plan_without(&self, lost: &[NodeId]) -> Result<(Arc<Ring>, Epoch), RequestError> {
         self.exchange_members().await?;
         for node in lost {
@@ -112,7 +112,7 @@ impl LayoutAdmin {
         join_all(asked).await.into_iter().flatten().collect()
     }
 
-    /// Returns the epoch that the members agree on, which this one follows from then on.
+    /// Proposes `next` from this node, then adopts and returns the chosen epoch.
     pub(super) async fn propose(
         self,
         next: Epoch,
@@ -133,7 +133,7 @@ impl LayoutAdmin {
         Ok(epoch)
     }
 
-    /// Only a voter may propose: it knows whether all were asked again, and then follows no earlier majority.
+    /// Only a voter may propose: it knows whether a unanimous vote has superseded an earlier majority's choice.
     async fn propose_through_a_member(
         &self,
         ring: &Ring,

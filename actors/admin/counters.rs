@@ -9,7 +9,7 @@ use super::StatusAdmin;
 use crate::extension::Inspection;
 
 impl StatusAdmin {
-    /// Adds up what the shards have reported.
+    /// Sums the stats of the shards.
     pub(super) fn counters(&self) -> CountersDescription {
         let shards = self.shards();
         let mut coordinators = CoordinatorCounters::default();

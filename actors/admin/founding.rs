@@ -1,4 +1,4 @@
-//! Requests of new nodes for the settings with which the cluster was created.
+//! Requests of joining nodes for the settings with which the cluster was created.
 
 use std::future::ready;
 
@@ -7,7 +7,6 @@ use cartwheel::message::client::{Founding, FoundingDescription, MemberDescriptio
 
 use crate::bridge::Router;
 
-/// Adds the handler.
 pub fn routes(router: &mut Router, config: &Config) {
     let cluster = &config.cluster;
     let founding = FoundingDescription {

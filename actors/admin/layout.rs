@@ -1,4 +1,4 @@
-//! Requests for members and layout, from operators and nodes.
+//! Membership and layout requests, from operators and nodes.
 
 use std::future::ready;
 use std::sync::{Arc, Weak};
@@ -29,7 +29,6 @@ use crate::cluster::{ClusterClock, Follow, Members, RingActor, VOTE_TIMEOUT};
 use crate::runtime::{Clock, EntropySource, Snapshot, StoreReader};
 use crate::shard::ShardDispatcher;
 
-/// Handles requests for members and layout.
 #[derive(Clone)]
 pub struct LayoutAdmin {
     pub node: NodeId,
@@ -37,25 +36,24 @@ pub struct LayoutAdmin {
     /// The only writer of the ring.
     pub ring_actor: Addr<RingActor>,
     pub members: Members,
-    /// The members, which vote.
+    /// The members, which vote in Paxos.
     pub peers: Peers,
-    /// Spreads the attempts of several proposers.
+    /// Jitter for the retries of competing proposers.
     pub entropy: Arc<dyn EntropySource>,
-    /// The shards, whose trees count the records.
+    /// Their Merkle trees count the records.
     pub shards: Arc<ShardDispatcher>,
-    /// Reads a sample of them.
+    /// Samples records to estimate the partition size.
     pub reader: StoreReader,
-    /// Tells the disk usage. The handlers outlive the store at the end of the node.
+    /// For the disk usage. Weak: the handlers outlive the store at shutdown.
     pub store: Weak<dyn ReplicaStore>,
     pub clock: Arc<dyn Clock>,
-    /// The time of the cluster, by which a removal expires.
+    /// The clock by which a forwarded removal expires.
     pub cluster_clock: ClusterClock,
-    /// Held from the check of a command until the member list has it: two removals may each leave a copy, and both none.
+    /// Held from a command's check until the member list has it: two removals that are each safe may lose all replicas.
     pub deciding: Arc<Mutex<()>>,
 }
 
 impl LayoutAdmin {
-    /// Adds the handlers.
     pub fn routes(self, router: &mut Router) {
         let admin = self.clone();
         router.route(move |_: Cluster| ready(Ok(admin.describe())));
@@ -93,7 +91,7 @@ impl LayoutAdmin {
         });
     }
 
-    /// The next epoch, with all that operators have decided at any node that replies.
+    /// The next epoch, with the changes staged at all reachable nodes.
     pub(super) async fn plan(&self) -> Result<(Arc<Ring>, Epoch), RequestError> {
         self.exchange_members().await?;
         let ring = self.ring.current();
@@ -123,7 +121,7 @@ impl LayoutAdmin {
         }
     }
 
-    /// Stages a change, if that suits what the members that reply know of it.
+    /// Stages a change, after validating it against the member lists of all reachable nodes.
     pub(super) async fn stage(
         self,
         change: StagedChange,
@@ -157,7 +155,7 @@ impl LayoutAdmin {
         Ok(self.describe())
     }
 
-    /// Changes the state of a member, if that suits what the members that reply know of it.
+    /// Changes a member's state, after validating the change against the member lists of all reachable nodes.
     pub(super) async fn change(
         &self,
         change: MemberChange,
@@ -204,7 +202,7 @@ impl LayoutAdmin {
     }
 }
 
-/// The reply to a change that is refused.
+/// The error for a refused change.
 pub(super) fn refused(error: &dyn std::error::Error) -> RequestError {
     let cause = error.to_string();
     RequestError::LayoutRefused { cause }
@@ -213,7 +211,7 @@ pub(super) fn refused(error: &dyn std::error::Error) -> RequestError {
 fn describe(member: &Member, ring: &Ring, gossip: &Gossip, now: Moment) -> ClusterMember {
     let published = member.published.as_ref();
     let profile = published.map(|own| own.profile.clone()).unwrap_or_default();
-    // The list hears of a new lineage some time after the ring.
+    // The member list learns of a new lineage later than the ring.
     let is_lost = ring.layout().lineage().has_lost(member.node);
     let (next_capacity, next_zone) = (member.capacity(), member.zone());
     let committed = ring.layout().state().epoch.settings_of(member.node);

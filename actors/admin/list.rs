@@ -1,4 +1,4 @@
-//! Listing of keys: the part of one node, and the pages for clients.
+//! Key listing: the keys of one node, and the pages for clients.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,28 +18,26 @@ use crate::bridge::{CallError, Peers, Router};
 use crate::cluster::{KnownBuckets, SyncBuckets};
 use crate::runtime::{Clock, SharedStats, Snapshot, StoreReader, StoreRebuild, post_to};
 
-/// Handles lists of keys.
 #[derive(Clone)]
 pub struct ListAdmin {
     pub node: NodeId,
     pub ring: Snapshot<Ring>,
-    /// The buckets, which this node may not have heard of.
+    /// Resolves buckets, including those that this node does not know yet.
     pub buckets: KnownBuckets,
     pub clock: Arc<dyn Clock>,
     /// The nodes that hold the keys.
     pub peers: Peers,
-    /// Whether the store is new, and may lack acknowledged writes.
+    /// Whether the store is rebuilding, and may lack acknowledged writes.
     pub rebuild: Arc<StoreRebuild>,
     /// Reads this node's store.
     pub reader: StoreReader,
     /// Fetches buckets that are unknown here.
     pub layout_sync: Recipient<SyncBuckets>,
-    /// Lists of clients by outcome.
+    /// Counts the list requests of clients by outcome.
     pub outcomes: Arc<SharedStats<OutcomeCounters>>,
 }
 
 impl ListAdmin {
-    /// Adds the handlers.
     pub fn routes(self, router: &mut Router) {
         let own = self.clone();
         router.route_within(move |list: List, wait| {
@@ -62,7 +60,7 @@ impl ListAdmin {
     async fn keys_here(self, list: ReplicaList) -> Result<ReplicaListed, RequestError> {
         let ring = self.ring.current();
         let Some(n) = ring.bucket_of(list.bucket).map(|bucket| bucket.n) else {
-            // The sender knows the bucket, and the request does not name the sender.
+            // The sender knows the bucket, but the request does not name the sender: fetch from all peers.
             self.peers
                 .nodes()
                 .for_each(|peer| post_to(&self.layout_sync, SyncBuckets(peer)));
@@ -72,7 +70,7 @@ impl ListAdmin {
         let partition = PartitionId(list.partition);
         let slice = SliceId { partition, n };
         let is_owner = ring.placement(slice).owners().contains(&self.node);
-        // A new store may not have heard of the layout in which it is an owner.
+        // A rebuilding node may not know the layout in which it is an owner.
         if self.rebuild.lacks(slice) || self.rebuild.is_rebuilding() && !is_owner {
             let cause = "its store is being rebuilt".to_owned();
             return Err(RequestError::NotServing {

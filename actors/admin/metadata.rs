@@ -16,10 +16,10 @@ use super::LayoutAdmin;
 use crate::bridge::{CallError, Router};
 use crate::cluster::{LayoutSource, VOTE_TIMEOUT};
 
-/// The time that a node has to hear of a new bucket before its creation ends: a silent one asks for it later.
+/// The timeout for pushing a new bucket to a node. A node that misses the push fetches the bucket later.
 const PUSH_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The time between two attempts to agree on a bucket.
+/// The delay between two Paxos attempts.
 const PAUSE: Duration = Duration::from_millis(50);
 
 #[derive(Clone)]
@@ -30,7 +30,6 @@ pub struct MetadataAdmin {
 }
 
 impl MetadataAdmin {
-    /// Adds the handlers.
     pub fn routes(self, router: &mut Router) {
         let ring = self.layouts.ring.clone();
         router.route(move |_: BucketList| {
@@ -67,8 +66,8 @@ impl MetadataAdmin {
         jobs.map_err(CallError::into_refusal)
     }
 
-    /// Proposes what `next` returns until it returns nothing, and a majority has that layout. Other proposals may win
-    /// meanwhile.
+    /// Proposes the result of `next` until it returns `None` and a majority has saved that layout. Other proposals may
+    /// win meanwhile.
     async fn revise(
         &self,
         wait: Duration,
@@ -76,7 +75,7 @@ impl MetadataAdmin {
     ) -> Result<Arc<Ring>, RequestError> {
         let clock = &self.layouts.clock;
         let last_attempt = clock.now().after(wait / 2);
-        // If members are silent, the client hears that before it stops waiting.
+        // If members don't reply, the client gets the error before its own timeout.
         let timeout = VOTE_TIMEOUT.min(wait * 3 / 5);
         loop {
             let ring = self.layouts.ring.current();
@@ -94,14 +93,15 @@ impl MetadataAdmin {
                 Err(error) if clock.now() >= last_attempt => return Err(error),
                 Err(_) => {
                     tokio::time::sleep(PAUSE).await;
-                    // The others may know a newer layout.
+                    // The peers may know a newer layout.
                     let _ = self.source.ask_all().await;
                 }
             }
         }
     }
 
-    /// Clients may use the bucket at any node at once. Where too few have heard of it, others could say that there is none.
+    /// Pushes the layout to all nodes. Unless a majority saves it, a node could tell clients that a new bucket is
+    /// missing.
     async fn tell_all(&self, ring: &Ring) -> Result<(), RequestError> {
         let peers = &self.layouts.peers;
         let pushes = peers.nodes().map(|node| async move {

@@ -24,7 +24,7 @@ use actix::MailboxError;
 use cartwheel::message::client::RequestError;
 use cartwheel::node::NodeId;
 
-/// The result of a message to an actor of this node. One that the actor lost in a restart is an error.
+/// Flattens the reply of a local actor. A message lost in the actor's restart becomes an error.
 fn flatten<T>(
     node: NodeId,
     sent: Result<Result<T, RequestError>, MailboxError>,

@@ -8,8 +8,8 @@ use cartwheel::repair::Scrub;
 use crate::runtime::StoreReader;
 use crate::shard::ShardDispatcher;
 
-/// The mean bytes of the partitions that this node owns. The trees count the records, and the first ones are a random
-/// sample, since keys are ordered by their hashes.
+/// The mean size of this node's partitions, in bytes. The Merkle trees count the records. The first records are a
+/// random sample, since keys are ordered by hash.
 pub(super) async fn partition_bytes(
     shards: &Arc<ShardDispatcher>,
     reader: &StoreReader,

@@ -1,4 +1,4 @@
-//! Asks the nodes of a plan whether they can take their partitions. `src/cluster/readiness.rs` decides.
+//! Checks that the nodes of a plan can accept their partitions. The logic is in `src/cluster/readiness.rs`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,15 +11,15 @@ use futures::future::join_all;
 
 use super::layout::LayoutAdmin;
 
-/// A silent node must leave the commit the time for its votes.
+/// Short, so that an unresponsive node leaves the commit time for its votes.
 const REPLY_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The time for links to a node that has just started.
+/// The time allowed for links to connect to a node that has just started.
 const CONNECT_TIME: Duration = Duration::from_millis(1_500);
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 impl LayoutAdmin {
-    /// Checks a plan, and adds the disks of its nodes.
+    /// Checks a plan, and adds the disk usage of its nodes.
     pub(super) async fn check_ready(&self, plan: &mut PlannedLayout) -> Result<(), RequestError> {
         let until = self.clock.now().after(CONNECT_TIME);
         loop {
@@ -45,7 +45,6 @@ impl LayoutAdmin {
         join_all(asked).await.into_iter().flatten().collect()
     }
 
-    /// The reply of this node.
     pub(super) fn readiness(&self) -> Readiness {
         let is_up = |node: &NodeId| self.peers.link(*node).is_some_and(|link| link.is_up());
         Readiness {

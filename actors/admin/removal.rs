@@ -1,4 +1,4 @@
-//! Removals of lost members: who checks them, and the state of the other owners' stores.
+//! Force-removal of members: which node checks a removal, and whether the other owners are rebuilding.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use futures::future::join_all;
 use super::layout::{LayoutAdmin, refused};
 use crate::bridge::CallError;
 
-/// Far less than an attempt of a client, so that a silent member fails no command.
+/// Far below a client's timeout, so that an unresponsive member fails no command.
 const REPLY_TIMEOUT: Duration = Duration::from_millis(500);
 
 type Reply = Result<ClusterDescription, RequestError>;
@@ -39,7 +39,7 @@ impl LayoutAdmin {
         self.forward(node, removal, wait).await
     }
 
-    /// Hands a removal to the member that checks all of them.
+    /// Forwards a removal to the one member that checks all removals.
     async fn forward(self, node: NodeId, removal: Removal, wait: Duration) -> Reply {
         let (checker, sent) = (self.checker(node), self.cluster_clock.now());
         let command = LayoutRemove {
@@ -50,7 +50,7 @@ impl LayoutAdmin {
         let began = self.clock.now();
         let reply = self.peers.call_within(checker, command, wait).await;
         reply.map_err(|error| match error {
-            // The outcome is open, so no other member gets the command.
+            // The outcome is unknown, so the command is not retried at another member.
             CallError::Unreachable { .. } | CallError::TimedOut { .. } => {
                 RequestError::no_reply_within(self.clock.now().since(began))
             }
@@ -58,7 +58,7 @@ impl LayoutAdmin {
         })
     }
 
-    /// Checks a removal at this node, and carries it out. A late one may name a member that is back.
+    /// Checks and executes a removal. A delayed command is refused: its member may be back.
     pub(super) async fn remove(self, command: LayoutRemove, wait: Duration) -> Reply {
         let age_ms = self.cluster_clock.age_ms(command.sent);
         check_forwarded_write(age_ms, wait).map_err(|error| refused(&error))?;
@@ -84,7 +84,7 @@ impl LayoutAdmin {
         Reports::of(&self.members.current(), self.clock.now())
     }
 
-    /// The members beside a lost one that are up, and don't reply that their stores are complete.
+    /// The live members other than `lost` that do not confirm that their stores are complete.
     pub(super) async fn rebuilding(&self, lost: NodeId) -> Vec<NodeId> {
         let (ring, reports) = (self.ring.current(), self.reports());
         let asked = ring

@@ -13,13 +13,12 @@ use cartwheel::ring::Ring;
 use crate::bridge::Router;
 use crate::cluster::{KnownBuckets, Members};
 
-/// The sources of addresses that are newer than those of the last commit.
+/// Sources of addresses newer than those in the committed layout.
 struct Addresses {
     members: Members,
     founding: Vec<config::FoundingMember>,
 }
 
-/// Adds the handlers of `Ring` and `Locate`.
 pub fn routes(router: &mut Router, buckets: &KnownBuckets, members: &Members, config: &Config) {
     let addresses = Arc::new(Addresses {
         members: members.clone(),

@@ -19,7 +19,7 @@ use crate::runtime::{SharedStats, Snapshot, StoreRebuild};
 use crate::shard::{PeerStates, ShardDispatcher, ShardStats};
 use crate::supervision::Supervision;
 
-/// Facts of the machine that a node runs on.
+/// Facts about the host machine.
 pub trait HostFacts: Send + Sync {
     /// The version of the program.
     fn version(&self) -> String;
@@ -29,35 +29,31 @@ pub trait HostFacts: Send + Sync {
     /// User and system time of the whole process, in microseconds.
     fn cpu_us(&self) -> u64;
 
-    /// The file system under the data.
+    /// The file system of the data directory.
     fn file_system(&self) -> String;
 }
 
-/// Shows status, hints and counters of the node. It reads what the actors have reported, and asks none but
-/// the extensions.
+/// Reports the status, hints and counters of the node. It reads the stats that the actors have published, and sends
+/// messages only to extensions.
 pub struct StatusAdmin {
-    /// The node and its cluster.
     pub identity: PeerIdentity,
     pub host: Arc<dyn HostFacts>,
-    /// The start of the node.
+    /// The start time of the node.
     pub started: Moment,
-    /// Does not keep the store open: handlers may outlive it at the end of the node.
+    /// Weak: the handlers may outlive the store at shutdown.
     pub store: Weak<dyn ReplicaStore>,
     /// The offsets of the peers' clocks.
     pub cluster_clock: ClusterClock,
     /// The largest allowed offset of this node's clock.
     pub clock_limit_ms: u64,
-    /// Counts restarts.
     pub supervision: Arc<Supervision>,
     pub shards: Arc<ShardDispatcher>,
-    /// The links to the peers.
     pub links: Links,
-    /// The states of the peers.
     pub peer_states: Arc<PeerStates>,
     pub members: Members,
     /// The hints for other nodes.
     pub hints: Snapshot<HintStats>,
-    /// Lists of keys by outcome.
+    /// Counts list requests by outcome.
     pub lists: Arc<SharedStats<OutcomeCounters>>,
     /// The last complete pass of the scrub.
     pub scrubbed: Snapshot<Option<ScrubCounters>>,
@@ -67,7 +63,6 @@ pub struct StatusAdmin {
 }
 
 impl StatusAdmin {
-    /// Adds the handlers.
     pub fn routes(self, router: &mut Router) {
         let own = Arc::new(self);
         let (hints, counters) = (Arc::clone(&own), Arc::clone(&own));
@@ -117,7 +112,7 @@ impl StatusAdmin {
         })
     }
 
-    /// What the shards have reported.
+    /// The stats of each shard.
     pub(super) fn shards(&self) -> Vec<ShardStats> {
         let stats = self.shards.stats.iter();
         stats.map(|own| own.lock().clone()).collect()
@@ -144,7 +139,7 @@ impl StatusAdmin {
         let lanes = self.links.lanes().iter().map(Snapshot::current);
         let lanes: Vec<Arc<ShardLinks>> = lanes.collect();
         let peers = lanes.first().into_iter().flat_map(|lane| lane.iter());
-        // A node that has left keeps its links, since it may join again, but nobody misses it.
+        // A decommissioned node keeps its links, since it may rejoin, but is not reported as down.
         let (ring, gossip) = (self.shards.ring.current(), self.members.current());
         let peers = peers.filter(|(peer, _)| !ring.has_left(**peer, gossip.list()));
         let status = peers.map(|(peer, link)| {

@@ -1,7 +1,7 @@
-//! The job `repair`: owners compare their Merkle trees, and pull the records that they lack (REPLICATION.md, section 6).
+//! The job `repair`: owners compare their Merkle trees, and pull missing records (REPLICATION.md, section 6).
 //!
-//! A node has one exchange at a time, with each peer in turn, and passes its result to `GcActor`. Each direction of a
-//! pair is an exchange of its own. A restart loses the exchange in progress.
+//! A node runs one exchange at a time, round-robin over its peers, and passes the result to `GcActor`. Each direction
+//! of a pair is an exchange of its own. A restart loses the exchange in progress.
 
 use std::sync::Arc;
 
@@ -28,9 +28,9 @@ pub struct AntiEntropyActor {
     gc: Addr<GcActor>,
     schedule: RepairSchedule,
     proofs: Proofs,
-    /// The view and the peers for which the proofs hold.
+    /// The view and the peers for which the results of past exchanges are valid.
     following: Option<(View, Vec<NodeId>)>,
-    /// Starts the next exchange; `None` during one.
+    /// Starts the next exchange; `None` during an exchange.
     timer: Option<SpawnHandle>,
 }
 
@@ -61,9 +61,9 @@ impl AntiEntropyActor {
             self.timer = Some(context.run_later(wait, Self::exchange));
             return;
         }
-        // Nobody else has to see a delete on the only node.
+        // A single node has no peer that must see its tombstones, so it exchanges with itself.
         let peer = self.schedule.next_peer().unwrap_or(self.node.node);
-        // So do the hints that the peer delivers now.
+        // The hints that the peer is delivering also bring the same records.
         if self.node.published.delivering.read().contains(&peer) {
             return self.exchange_later(context);
         }
@@ -109,7 +109,7 @@ impl AntiEntropyActor {
             .ended(peer, began, outcome.map_err(|error| error.to_string()));
     }
 
-    /// Takes the peers of the current layout, and returns its view.
+    /// Updates the peers from the current layout, and returns its view.
     fn follow(&mut self) -> View {
         let ring = self.node.ring();
         let (view, peers) = (ring.layout().view(), self.node.exchange_peers(&ring));

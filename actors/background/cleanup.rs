@@ -1,6 +1,6 @@
 //! The job `cleanup`: it drains the records of slices that this node does not own.
 //!
-//! An old owner has such records after a rebalance, and so does a fallback whose owner is no longer a member. A record is
+//! An old owner has such records after a rebalance, as does a fallback whose owner is no longer a member. A record is
 //! deleted only when all current owners have synced it (REPLICATION.md, section 9). Their slice clocks prove that for
 //! most records; only the rest is sent.
 
@@ -26,7 +26,7 @@ use super::context::NodeContext;
 
 const PASS_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The outcome for a slice that was not read to its end: some record may be left.
+/// The outcome for a partially read slice: records may remain.
 const INCOMPLETE: Delivered = Delivered {
     tried: 1,
     delivered: 0,
@@ -61,14 +61,14 @@ impl NodeContext {
     fn report_pass(&self, Delivered { tried, delivered }: Delivered) {
         self.scheduler.set_idle(JobKind::Cleanup);
         if delivered < tried {
-            let cause = "an owner has not taken them, they can't be read, or cleanup is paused";
+            let cause = "an owner has not stored them, they are unreadable, or cleanup is paused";
             tracing::warn!(
                 tried,
                 delivered,
                 cause,
-                "records are left: keep this node running"
+                "undrained records remain: keep this node running"
             );
-            let waits_for = "an owner that has not taken its records".to_owned();
+            let waits_for = "an owner to store its records".to_owned();
             self.scheduler.set_wait(JobKind::Cleanup, Some(waits_for));
         } else if tried > 0 {
             tracing::info!(delivered, "cleanup has drained records to their owners");
@@ -91,7 +91,7 @@ impl NodeContext {
                 Err(error) if failpoints::is_planted(PlantedBug::StopAtTheDamaged) => {
                     return Err(error);
                 }
-                // A damaged slice holds up no other slice.
+                // A damaged slice must not block the other slices.
                 Err(error) => {
                     tracing::warn!(%error, "cleanup could not read a slice");
                     INCOMPLETE
@@ -101,8 +101,8 @@ impl NodeContext {
         Ok(all)
     }
 
-    /// The slices of other owners that have records here, and the number of these records. The store decides until it has
-    /// shown none in this epoch. Then the trees do, since each seek passes all deleted records until they are compacted.
+    /// The slices that this node stores but does not own, and their record count. The store is queried until it shows
+    /// none in this epoch; then the Merkle trees are, since each seek skips over all deleted records until compaction.
     async fn foreign_slices(&self, ring: &Ring) -> Result<(Vec<SliceId>, u64), RequestError> {
         let is_foreign = |slice: &SliceId| !ring.placement(*slice).owners().contains(&self.node);
         let foreign: Vec<_> = ring.slices().filter(is_foreign).collect();
@@ -147,7 +147,7 @@ impl NodeContext {
             let keys = entries
                 .iter()
                 .filter_map(|(key, _)| StoredKey::parse(key.clone()).ok());
-            // A hint for a node that is no owner goes to all owners.
+            // The record of a hint for a non-owner is sent to all owners.
             let hints = keys.map(|key| HintKey {
                 owner: self.node,
                 key,

@@ -1,4 +1,4 @@
-//! What background jobs share.
+//! The context shared by background jobs.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
@@ -30,7 +30,7 @@ pub struct NodeContext {
     pub members: Members,
     pub scheduler: SchedulerHandle,
     pub reader: StoreReader,
-    /// Does not keep the store open: handlers outlive it at the end of the node.
+    /// Weak: the handlers outlive the store at shutdown.
     pub store: Weak<dyn ReplicaStore>,
     pub rebuild: Arc<StoreRebuild>,
     pub ring_actor: Addr<RingActor>,
@@ -38,24 +38,24 @@ pub struct NodeContext {
     pub published: Published,
 }
 
-/// The state that jobs show to others. Each snapshot has one writer.
+/// The state that jobs publish. Each snapshot has one writer.
 #[derive(Default)]
 pub struct Published {
-    /// Of `GcActor`: tombstones at or below it can be purged.
+    /// From `GcActor`: tombstones at or below the watermark can be purged.
     pub gc_watermark: Snapshot<SliceClocks>,
-    /// Of `TransferActor`: the old owners that this node has copied from.
+    /// From `TransferActor`: the old owners that this node has transferred slices from.
     pub rebalance: Snapshot<Rebalance>,
-    /// Of the cleanup: the newest stable epoch in which this node had no foreign records; 0 while it has some.
+    /// From cleanup: the newest stable epoch in which this node was fully drained; 0 while records remain.
     pub drained_epoch: Snapshot<u64>,
-    /// Of `HintStoreActor`.
+    /// From `HintStoreActor`.
     pub hint_stats: Snapshot<HintStats>,
-    /// Of `HintStoreActor`: the bytes of hints that each shard may still write.
+    /// From `HintStoreActor`: the bytes of hints that each shard may still write.
     pub hint_quota: Snapshot<HintQuota>,
-    /// Of `HintStoreActor`: the peers that deliver hints to this node now.
+    /// From `HintStoreActor`: the peers that are delivering hints to this node.
     pub delivering: Snapshot<BTreeSet<NodeId>>,
-    /// Of the scrub: its last complete pass.
+    /// From the scrub: its last complete pass.
     pub scrubbed: Snapshot<Option<ScrubCounters>>,
-    /// Of the scrub: the partitions that it could not read in this pass or the last.
+    /// From the scrub: the partitions that it could not read in this pass or the previous one.
     pub unreadable: Snapshot<BTreeSet<u16>>,
 }
 

@@ -19,13 +19,13 @@ use tokio::sync::{Semaphore, oneshot};
 use super::NodeContext;
 use crate::wire::ReplyTo;
 
-/// The time in which an owner has to store one record.
+/// The timeout for an owner to store one record.
 const HANDOFF_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The time for which a pull waits for a throttled job. The owner pulls again in its next round.
+/// How long a pull waits while the job is throttled. The owner pulls again in its next round.
 const ADMISSION_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// The deliveries of a pull, in times of those at once: the owner waits for eight timeouts at most.
+/// The page size of a pull, as a multiple of the concurrency: the owner waits for eight timeouts at most.
 const TURNS_PER_PULL: usize = 8;
 
 impl NodeContext {
@@ -75,7 +75,7 @@ impl NodeContext {
         })
     }
 
-    /// Delivers records, so many at a time, unless `known` proves that the owners have them.
+    /// Delivers records with bounded concurrency, unless `known` proves that the owners have them.
     pub(super) async fn hand_off_all(
         &self,
         hints: impl Iterator<Item = HintKey>,
@@ -93,7 +93,7 @@ impl NodeContext {
         report
     }
 
-    /// Whether a planted bug hides a hint: one that was recorded before this node has started.
+    /// Whether a planted bug hides a hint, namely one stored before this node started.
     fn forgets(&self, value: &[u8]) -> bool {
         if !failpoints::is_planted(PlantedBug::ForgetHintsAtARestart) {
             return false;
@@ -103,7 +103,7 @@ impl NodeContext {
         recorded.is_none_or(|recorded| recorded.0 + age_ms < clock.wall().0)
     }
 
-    /// Returns the bytes of the record, if the owner has it now.
+    /// Returns the size of the record if the owner has stored it.
     async fn hand_off(
         &self,
         hint: HintKey,

@@ -1,4 +1,4 @@
-//! The removal of the marks of dirty slices.
+//! Clears dirty slices.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use cartwheel::store::{DirtySlice, Family, Range};
 use crate::runtime::post;
 use crate::shard::{RemoveDirtySlices, ShardDispatcher};
 
-/// The range of all marks for an owner.
+/// Key range of an owner's dirty slices.
 pub(super) fn dirty_slices_of(owner: NodeId) -> Range {
     let (from, until) = DirtySlice::range_of(owner);
     Range {
@@ -23,7 +23,7 @@ pub(super) fn dirty_slices_of(owner: NodeId) -> Range {
     }
 }
 
-/// Tells the replicas to remove the marks with these keys.
+/// Tells the replicas to clear the dirty slices with these keys.
 pub(super) fn post_removals(shards: &ShardDispatcher, keys: impl Iterator<Item = Bytes>) {
     let mut by_shard = BTreeMap::<_, Vec<_>>::new();
     for mark in keys.filter_map(|key| DirtySlice::parse(&key)) {

@@ -31,10 +31,10 @@ use crate::bridge::CallError;
 use crate::runtime::post;
 use crate::shard::JoinClocks;
 
-/// The time that an owner waits for a reply: a page of records from a slow disk takes a second.
+/// The timeout of a reply: a page of records from a slow disk takes a second.
 pub(super) const REPLY_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Why a comparison has ended early.
+/// Why an exchange ended early.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ExchangeError {
     /// The peer did not reply.
@@ -43,21 +43,21 @@ pub(super) enum ExchangeError {
     /// This node could not read its own trees or records.
     #[error(transparent)]
     Own(#[from] RequestError),
-    /// The peer has sent the sums of other nodes.
-    #[error("the peer has sent sums of other nodes than requested")]
+    /// The peer sent hashes for other tree nodes than requested.
+    #[error("the peer sent hashes for the wrong Merkle tree nodes")]
     OtherSums,
     #[error(transparent)]
     Paused(#[from] Paused),
-    /// This node takes no transfer.
+    /// The disk is too full to accept a transfer.
     #[error("the disk has only {} MB free: free some space, or run `cartwheel cluster cancel`", .0.free_bytes / 1_000_000)]
     DiskLow(DiskUsage),
-    /// The records of the peer could not be taken.
+    /// The peer's records could not be merged.
     #[error(transparent)]
     Pull(#[from] PullError),
 }
 
 impl ExchangeError {
-    /// Whether the peer is down, the disk is low or the job is paused, which others report.
+    /// Whether the peer is down, the disk is low or the job is paused. These are reported elsewhere.
     pub(super) fn is_outage(&self) -> bool {
         matches!(
             self,
@@ -65,12 +65,12 @@ impl ExchangeError {
         )
     }
 
-    /// Whether the whole exchange is void.
+    /// Whether the error aborts the whole exchange.
     fn is_final(&self) -> bool {
         self.is_outage() || matches!(self, Self::Pull(PullError::Reopened))
     }
 
-    /// How the comparison of some records has ended with it.
+    /// The outcome of the step that failed with this error.
     fn as_end(&self) -> Ended {
         match self {
             Self::Peer(
@@ -82,8 +82,8 @@ impl ExchangeError {
 }
 
 impl NodeContext {
-    /// Pulls every record that a peer has and this node lacks, and then joins the clocks that the peer had. A node without
-    /// peers names itself.
+    /// Pulls every record that a peer has and this node lacks, then joins the peer's slice clocks. A node without peers
+    /// passes its own id.
     pub(super) async fn run_exchange(
         &self,
         kind: JobKind,
@@ -150,8 +150,8 @@ impl NodeContext {
         Ok((found, exchanged))
     }
 
-    /// Leaves out the slices that are another job's, and reports the progress of a transfer. Returns the number of
-    /// slices that a repair leaves out.
+    /// Skips the slices that belong to another job, and reports the progress of a transfer. Returns the number of
+    /// slices that a repair skips.
     fn choose_slices(&self, kind: JobKind, peer: NodeId, exchange: &mut Exchange) -> u64 {
         let (ring, node) = (self.ring(), self.node);
         let slices = match kind {
@@ -169,7 +169,7 @@ impl NodeContext {
         0
     }
 
-    /// A planned rebalance can take its time. Lost copies are restored as fast as clients allow.
+    /// A planned rebalance is not urgent. Lost replicas are restored as fast as client load allows.
     fn delay_factor(&self, kind: JobKind) -> u32 {
         let is_planned = kind != JobKind::Rebuild && self.shards.ring.read().only_moves();
         if is_planned {
@@ -179,7 +179,7 @@ impl NodeContext {
         }
     }
 
-    /// Stops a transfer to this node at the low watermark.
+    /// Stops a transfer to this node at the low disk watermark.
     fn check_disk(&self, nodes: &[TreeNode]) -> Result<(), ExchangeError> {
         let disk = self.store.upgrade().and_then(|store| store.disk_usage());
         let ring = self.shards.ring.read();
@@ -188,14 +188,14 @@ impl NodeContext {
         low.map_or(Ok(()), |disk| Err(ExchangeError::DiskLow(disk)))
     }
 
-    /// Reads the slices that both own, first those of the peer.
+    /// Reads the Merkle roots of the shared slices: first the peer's, then this node's.
     async fn begin(
         &self,
         peer: NodeId,
         complete_as_of: Option<WallTime>,
     ) -> Result<Exchange, ExchangeError> {
         let age = self.rebuild.next_age();
-        // After a restart the peer that knows of a loss may be down.
+        // Saved first: after a restart, the peer that knows of lost writes may be down.
         if age.is_some() || self.rebuild.has_lost() {
             self.save_store_state().await?;
         }
@@ -216,7 +216,7 @@ impl NodeContext {
         Ok(exchange)
     }
 
-    /// What a node without peers knows: the clocks of all its slices.
+    /// The result of an exchange on a node without peers: the clocks of all its slices.
     async fn alone(&self) -> Result<Exchanged, RequestError> {
         let ring = self.ring();
         let slices = ring.slices_of(self.node, self.node);
@@ -234,7 +234,7 @@ impl NodeContext {
         })
     }
 
-    /// Joins clocks, behind all records that were merged.
+    /// Joins slice clocks. The replicas do so after all records merged before.
     pub(super) fn join_clocks(&self, clocks: &SliceClocks, origins: &[Origin]) {
         let shards = self.shards.shards();
         for (shard, (replica, origin)) in (0..)

@@ -1,5 +1,5 @@
 //! The job `gc`: it turns the results of anti-entropy into the GC watermark, and purges the tombstones that the scrub
-//! finds below the watermark. `src/gc/` decides. A restart begins a new round.
+//! finds below the watermark. The logic is in `src/gc/`. A restart begins a new round.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -31,7 +31,7 @@ pub struct GcActor {
     collector: Collector,
 }
 
-/// The result of an exchange of `AntiEntropyActor`, which has one at a time.
+/// The result of an exchange. `AntiEntropyActor` runs one at a time.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub(super) struct ExchangeEnded {
@@ -40,13 +40,13 @@ pub(super) struct ExchangeEnded {
     pub(super) exchanged: Exchanged,
 }
 
-/// What the scrub has found in a range.
+/// The GC candidates that the scrub has found in a range.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub(super) struct Collect {
     /// Records with a tombstone or superseded write ids below the watermark.
     pub(super) keys: Vec<StoredKey>,
-    /// The origins that other records wait for.
+    /// The origins that must close before other records can be pruned.
     pub(super) awaited: BTreeSet<Origin>,
 }
 
@@ -143,8 +143,8 @@ impl Handler<Call<Tombstone>> for GcActor {
 }
 
 impl NodeContext {
-    /// Purges tombstones and superseded write ids, unless their records have changed since. While GC is paused they stay,
-    /// and a later pass of the scrub finds them again.
+    /// Purges tombstones and superseded write ids, unless their records have changed since the scrub. While GC is
+    /// paused they stay, and a later pass of the scrub finds them again.
     async fn purge(self: Arc<Self>, keys: Vec<StoredKey>) {
         if keys.is_empty() {
             return;

@@ -6,8 +6,8 @@
 //! ```
 //!
 //! A hint names an owner and a record that the owner has missed. Each owner pulls from all its peers, and the records
-//! travel like those of any write. The actor also scans the stored hints, for `cartwheel hints` and for the quota of the
-//! replicas. A restart loses the pulls in progress, which the next round repeats.
+//! travel like those of any write. The actor also scans the stored hints, for `cartwheel hints` and for the replicas'
+//! quota. A restart loses the pulls in progress, which the next round repeats.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -29,13 +29,13 @@ use super::dirty_slices::{dirty_slices_of, post_removals};
 use crate::bridge::{Call, CallError};
 use crate::runtime::StoreReader;
 
-/// The shortest time between two scans: people watch the stats.
+/// The minimum interval between scans: operators poll the stats.
 const SCAN_INTERVAL_MIN: Duration = Duration::from_secs(1);
 
-/// Scans take a twentieth of a reader at most. They bypass the scheduler: the quota must hold while the job is paused.
+/// Scans use at most 5% of a reader. They bypass the scheduler: the quota must hold while the job is paused.
 const SCAN_INTERVAL_FACTOR: u32 = 19;
 
-/// More than a page takes if each delivery times out.
+/// Longer than a page takes if every delivery times out.
 const PULL_TIMEOUT: Duration = Duration::from_secs(45);
 
 /// The time between two replays of the hints for former members.
@@ -44,11 +44,11 @@ const REPLAY_INTERVAL: Duration = Duration::from_secs(5);
 pub struct HintStoreActor {
     node: Arc<NodeContext>,
     stats: HintStats,
-    /// The most hints since there were none.
+    /// The peak backlog since the backlog was last empty.
     backlog_max: u64,
     /// The client load of the owners that pull from this node.
     loads: BTreeMap<NodeId, RemoteLoad>,
-    /// Where the next pull from each peer begins, so that undeliverable records hold up no others.
+    /// The cursor of the next pull from each peer, so that undeliverable records do not block the rest.
     cursors: BTreeMap<NodeId, Bytes>,
     pulling: BTreeSet<NodeId>,
 }
@@ -179,8 +179,8 @@ async fn count(reader: StoreReader) -> Result<HintCounts, RequestError> {
 }
 
 impl NodeContext {
-    /// Replays the hints for former members to the current owners: nobody pulls them. Where all owners of a key were lost,
-    /// only fallbacks have the writes since.
+    /// Replays the hints for former members, which no longer pull, to the current owners. If all owners of a key were
+    /// lost, only fallbacks have its later writes.
     async fn replay_for_former_members(&self) -> Result<(), RequestError> {
         let (ring, stats) = (self.ring(), self.published.hint_stats.current());
         let is_former = |owner: &NodeId| ring.layout().member(*owner).is_none();
@@ -195,7 +195,7 @@ impl NodeContext {
                 }
             }
         }
-        // Otherwise only an exchange with its owner removes a dirty slice.
+        // A dirty slice is otherwise cleared only by an exchange with its owner.
         for owner in stats.dirty_owners().into_iter().filter(is_former) {
             let dirty = self.reader.read(dirty_slices_of(owner)).await?.entries;
             post_removals(&self.shards, dirty.into_iter().map(|(key, _)| key));

@@ -2,7 +2,7 @@
 
 use actix::{Actor, AsyncContext, Context, Supervised};
 
-/// Runs the future that its function returns. A panic in the future restarts the actor, which makes a new one.
+/// Runs the future that its function returns. A panic restarts the actor, which calls the function again.
 pub struct JobActor<F>(pub F);
 
 impl<F, Run> Actor for JobActor<F>

@@ -1,6 +1,6 @@
 //! Background jobs. Each asks the scheduler before every step, so that one throttle bounds their sum (decision 74).
 //!
-//! | job | runs in | decides |
+//! | job | runs in | logic in |
 //! |---|---|---|
 //! | rebuild, rebalance | `transfer.rs` | `src/transfer/` |
 //! | hints | `hint_store.rs` | `src/hints/` |

@@ -1,4 +1,4 @@
-//! The records of nodes that differ: read for a peer, and pulled from one.
+//! Records under differing Merkle tree nodes: serving them to a peer, and pulling them from a peer.
 
 use std::sync::Arc;
 
@@ -23,19 +23,19 @@ use super::exchange::{ExchangeError, REPLY_TIMEOUT};
 use crate::shard::Requester;
 use crate::wire::ReplyTo;
 
-/// Actions on records of this node at the same time: less than half of the loads that a shard has at once.
+/// Concurrent actions on local records: less than half of a shard's limit of concurrent loads.
 const ACTIONS_AT_ONCE: usize = 200;
 
-/// What a pull has brought.
+/// The result of a pull.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Pulled {
-    /// The records that this node lacked, and those that it has stored.
+    /// How many records this node lacked, and how many of them it stored.
     pub(super) merged: Delivered,
-    /// Own records that were read.
+    /// The number of local records read.
     pub(super) compared: u64,
     /// The bytes of the records that the peer has sent.
     bytes: u64,
-    /// The peer's answered and slow client requests, if it was asked for records.
+    /// The peer's counts of answered and of slow client requests, if it was asked for records.
     requests: Option<(u64, u64)>,
     /// Whether the peer has sent every record that it had.
     is_whole: bool,
@@ -88,7 +88,7 @@ impl NodeContext {
         })
     }
 
-    /// Pulls the records of nodes of the trees that this node lacks, and merges them into its own.
+    /// Pulls and merges the records that this node lacks under the given tree nodes.
     pub(super) async fn pull_records(
         &self,
         peer: NodeId,
@@ -110,7 +110,7 @@ impl NodeContext {
         Ok(pulled)
     }
 
-    /// Pulls the records of nodes, as many at once as fit a message. Returns those that have to be pulled again.
+    /// Pulls the records under tree nodes, as many per message as fit. Returns the records that must be pulled again.
     async fn pull_all(
         &self,
         peer: NodeId,
@@ -149,7 +149,7 @@ impl NodeContext {
         }
         pulled.is_whole &= pulling.is_whole();
         let mut doubtful = pulling.doubtful(self.partition_bits());
-        // An empty record takes away what the peer has replaced and forgotten.
+        // Merging an empty record removes the values that the peer has superseded and purged.
         let nothing = Record::new().encode();
         let obsolete = std::mem::take(&mut doubtful.obsolete).into_iter();
         let obsolete = obsolete.map(|key| (key.as_bytes().clone(), nothing.clone()));
@@ -157,7 +157,7 @@ impl NodeContext {
         Ok(doubtful)
     }
 
-    /// Reads the records of a node.
+    /// Reads the records under a tree node.
     async fn contents(
         &self,
         node: TreeNode,
@@ -190,8 +190,8 @@ impl NodeContext {
         Delivered { tried, delivered }
     }
 
-    /// Executes actions on records of this node, a few hundred at a time: clients need the same disk. Returns how
-    /// many have succeeded.
+    /// Executes actions on local records, a few hundred at a time, since clients share the disk. Returns the number
+    /// that succeeded.
     pub(super) async fn execute(&self, actions: Vec<(Target, Action)>) -> u32 {
         let (mut actions, mut succeeded) = (actions.into_iter(), 0);
         loop {
@@ -235,7 +235,7 @@ impl NodeContext {
         };
         self.shards
             .repair_local(ReplyTo::local(self.node, sender, credit), target.clone());
-        // The next comparison tells whether it has helped.
+        // The next exchange shows whether the repair worked.
         let _ = read.await;
     }
 
@@ -252,7 +252,7 @@ impl NodeContext {
     }
 }
 
-/// In a synced bucket a read must show nothing that a power cut could take back.
+/// In a synced bucket, a read must return nothing that a power cut could lose.
 fn command(requester: Requester, target: &Target, action: Action) -> Command<Requester> {
     Command {
         requester,

@@ -1,4 +1,4 @@
-//! The actor that admits the steps of all background jobs. `src/background/` decides.
+//! The actor that admits the steps of all background jobs. The logic is in `src/background/`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::bridge::Call;
 use crate::runtime::post;
 use crate::shard::ShardDispatcher;
 
-/// The time between two requests of a job that waits for `jobs resume`.
+/// The polling interval of a job that waits for `jobs resume`.
 pub(super) const RESUME_POLL: Duration = Duration::from_millis(500);
 
 type Waiter = oneshot::Sender<Result<Permit, Paused>>;
@@ -23,7 +23,7 @@ pub struct SchedulerActor {
     timer: Option<SpawnHandle>,
 }
 
-/// A job's way to the scheduler. A job waits for each permit, which bounds its messages.
+/// A job's handle on the scheduler. A job waits for each permit, which bounds its messages.
 #[derive(Clone)]
 pub struct SchedulerHandle(pub Addr<SchedulerActor>);
 
@@ -101,7 +101,7 @@ impl SchedulerActor {
         let now = self.shards.clock.now();
         while let Some((waiter, grant)) = self.scheduler.next(now) {
             let (report, scheduler) = (None, context.address());
-            // A permit that nobody takes ends its step.
+            // If the waiter is gone, dropping the permit ends its step.
             let _ = waiter.send(grant.map(|grant| Permit {
                 grant,
                 report,

@@ -19,14 +19,14 @@ use super::context::NodeContext;
 use super::gc::{Collect, GcActor};
 use super::scheduler::RESUME_POLL;
 
-/// The time from the end of a pass to the next one: a small store is read once a second.
+/// The delay between passes: a small store is read once a second.
 const PASS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Begins at a random partition: a pass may take longer than a node runs.
 pub async fn scrub(node: Arc<NodeContext>, gc: Addr<GcActor>) {
     let first = KeyHash(node.entropy.fork().next_u64()).partition(node.partition_bits());
     let mut scrub = Scrub::from_partition(first.0);
-    // The first pass is partial, so its count says nothing.
+    // The first pass is partial, so its counters are discarded.
     pass(&node, &gc, &mut scrub).await;
     loop {
         let counted = pass(&node, &gc, &mut scrub).await;
@@ -38,7 +38,7 @@ pub async fn scrub(node: Arc<NodeContext>, gc: Addr<GcActor>) {
     }
 }
 
-/// Reads up to the last record.
+/// Scrubs up to the last record.
 async fn pass(node: &NodeContext, gc: &Addr<GcActor>, scrub: &mut Scrub) -> ScrubCounters {
     let (mut counted, mut unreadable) = (ScrubCounters::default(), BTreeSet::new());
     loop {
@@ -49,7 +49,7 @@ async fn pass(node: &NodeContext, gc: &Addr<GcActor>, scrub: &mut Scrub) -> Scru
         rewrite(node, &scrubbed.corrupt).await;
         let (keys, awaited) = (scrubbed.purgeable, scrubbed.awaited);
         if !keys.is_empty() || !awaited.is_empty() {
-            // What a restart of the actor loses, the next pass finds again.
+            // If `GcActor` loses these in a restart, the next pass finds them again.
             let _ = gc.send(Collect { keys, awaited }).await;
         }
         if scrubbed.is_last {
@@ -75,7 +75,7 @@ async fn step(
         .read(scrub.range(permit.grant.is_under_load))
         .await;
     let scrubbed = read.map(|read| scrub.read(&read, &watermark));
-    // A failed read counts as a whole range, so that it is not repeated at once.
+    // A failed read is throttled like a full range, so that it is not retried at once.
     let counters = scrubbed.as_ref().map(|scrubbed| scrubbed.counters);
     let (records, bytes) =
         counters.map_or((0, RANGE_BYTES_MAX as u64), |own| (own.records, own.bytes));
@@ -102,8 +102,8 @@ async fn step(
     scrubbed.ok()
 }
 
-/// Repairs corrupt records from the cache, else from other owners. A read alone would get the cached copy, and leave the
-/// disk as it is.
+/// Repairs corrupt records from the cache, or else from other owners. A plain read would return the cached copy, and
+/// leave the disk unrepaired.
 async fn rewrite(node: &NodeContext, keys: &[StoredKey]) {
     let actions = keys.iter().filter_map(|key| {
         tracing::warn!(key = %key.key().escape_ascii(), "a record is corrupt");

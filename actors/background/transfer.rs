@@ -1,6 +1,6 @@
-//! The jobs `rebuild` and `rebalance`: this node copies the slices that it lacks, by an exchange with each source in turn.
+//! The jobs `rebuild` and `rebalance`: this node transfers the slices that it lacks, by one exchange per source.
 //!
-//! After a restart the Merkle trees show what is left to copy.
+//! After a restart the Merkle trees show what is left to transfer.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use cartwheel::transfer::Rebalance;
 use super::context::NodeContext;
 use super::exchange::ExchangeError;
 
-/// The longest time until the actor notices that it has something to copy.
+/// How often the idle actor checks for slices to transfer.
 const IDLE_POLL: Duration = Duration::from_secs(1);
 
 /// The time between two exchanges of a rebalance.
@@ -29,7 +29,7 @@ pub struct TransferActor {
     last: Option<(JobKind, NodeId)>,
 }
 
-/// What is left to copy.
+/// The remaining transfers.
 struct Task {
     kind: JobKind,
     sources: BTreeSet<NodeId>,
@@ -46,7 +46,7 @@ impl TransferActor {
         }
     }
 
-    /// A rebuild also copies the slices that the node gains.
+    /// A rebuild also transfers the slices that the node gains in a rebalance.
     fn task(&self) -> Option<Task> {
         let (ring, gossip) = (self.node.ring(), self.node.members.current());
         if let Some(interval) = self.node.rebuild.pause() {
@@ -117,7 +117,7 @@ impl TransferActor {
     }
 
     fn failed(&mut self, kind: JobKind, source: NodeId, error: &ExchangeError) {
-        // A source that was not asked may have the only copy of a write with a low w.
+        // A source that was not asked may have the only replica of a write with a low consistency level (w).
         if !matches!(error, ExchangeError::Paused(_)) {
             self.rebalance
                 .failed(source, self.node.ring().layout().view());
@@ -128,14 +128,14 @@ impl TransferActor {
     }
 }
 
-/// Marks the store as complete. If that is not saved, the next exchange tries again.
+/// Saves the store state as complete. If saving fails, the next exchange retries.
 async fn end_rebuild(node: Arc<NodeContext>) {
     if !node.rebuild.complete() {
         return;
     }
     match node.save_store_state().await {
         Ok(()) => {
-            tracing::info!("the store has the data of the other owners");
+            tracing::info!("rebuild complete: the store has the data of the other owners");
             node.rebuild.end();
         }
         Err(error) => tracing::warn!(%error, "could not mark the store as complete"),

@@ -1,4 +1,4 @@
-//! The trees of a node, which are those of its shards, and the requests of other owners for them.
+//! The Merkle trees of this node's shards, and the requests of other owners for them.
 
 use std::sync::Arc;
 
@@ -36,7 +36,7 @@ impl NodeContext {
 
     async fn roots(self: Arc<Self>, request: TreeRoots) -> Result<TreeRootsRead, RequestError> {
         let (owner, as_of) = (request.owner, self.shards.clock.wall());
-        // A restart would forget it. The reply does not wait for the disk, and the next request repeats what is lost.
+        // Save the peer's store age across restarts. The reply does not wait for the disk: the next request repeats it.
         if request
             .age
             .is_some_and(|age| self.rebuild.hear_age(owner, age))
@@ -60,7 +60,7 @@ impl NodeContext {
         let slices = read.into_iter().flat_map(|read| read.slices);
         let is_shared = |(slice, ..): &(SliceId, _, _)| shared.binary_search(slice).is_ok();
         let (slices, others): (Vec<_>, Vec<_>) = slices.partition(is_shared);
-        // Nobody but a fallback has records of a slice that it does not own.
+        // Only a fallback has records of a slice that it does not own.
         let mut stands_in = Vec::new();
         for (slice, sum, _) in others {
             let has_records = match sum {
@@ -84,8 +84,8 @@ impl NodeContext {
         ))
     }
 
-    /// Waits until ranges show the queued records, for a peer that rebuilds: its lost store may have acknowledged one of
-    /// them, and still counts for that write. The store writes in order, so any write will do.
+    /// Waits until range reads show the queued records, for a rebuilding peer: its lost store may have acknowledged
+    /// one, and still counts toward that write's quorum. The store writes in order, so any write is a barrier.
     async fn write_queued(&self) -> Result<(), RequestError> {
         if self
             .shards
@@ -108,7 +108,7 @@ impl NodeContext {
         ))
     }
 
-    /// Asks the store, and not the trees.
+    /// Queries the store, not the Merkle trees.
     pub(super) async fn has_records(&self, slice: SliceId) -> Result<bool, RequestError> {
         let (from, until) = StoredKey::range_of(slice);
         let first = Range {
@@ -131,8 +131,8 @@ impl NodeContext {
         origins.fold(0, |sum, origin| sum.wrapping_add(origin.0))
     }
 
-    /// Removes the marks for an owner from before a time. One that is written again at the same moment may go
-    /// with them: marks are for people, and the next comparison finds everything anyway.
+    /// Clears an owner's dirty slices from before a time. A slice that is dirtied concurrently may be cleared too:
+    /// dirty slices only inform operators, and the next exchange finds all differences anyway.
     async fn remove_dirty_slices(
         &self,
         owner: NodeId,
@@ -165,7 +165,7 @@ impl NodeContext {
     }
 }
 
-/// Reads the sums of nodes of the trees, in order; nothing for one that is unknown.
+/// Reads the hashes of tree nodes, in order; `None` for an unknown hash.
 pub async fn sums(
     shards: &Arc<ShardDispatcher>,
     nodes: &[TreeNode],

@@ -6,7 +6,6 @@ use cartwheel::message::client::RequestError;
 use cartwheel::message::{DecodeError, Kind};
 use cartwheel::node::NodeId;
 
-/// An error of a call to a node.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CallError {
     /// The link is down, or went down.
@@ -16,7 +15,7 @@ pub enum CallError {
     #[error("too many requests in flight to {peer} (limit {limit})")]
     CreditsSpent {
         peer: NodeId,
-        /// The credits of the call's class: nodes or extensions.
+        /// The credit limit of the call's class (node or extension calls).
         limit: u32,
     },
     /// The request is over the length limit. Nothing was sent.
@@ -42,7 +41,7 @@ pub enum CallError {
 }
 
 impl CallError {
-    /// The error for a sender whose request to this node needed this call.
+    /// The error to return to the sender of the request that needed this call.
     pub fn into_refusal(self) -> RequestError {
         let (node, cause) = match self {
             Self::Refused(refusal) => return refusal,

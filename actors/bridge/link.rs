@@ -26,14 +26,13 @@ pub struct PeerIdentity {
     pub node: NodeId,
     pub store: StoreId,
     pub incarnation: IncarnationId,
-    /// The address of its listener for nodes.
+    /// The address of its bridge listener.
     pub address: String,
     /// The settings that all nodes must share.
     pub settings: FixedSettings,
 }
 
 impl PeerIdentity {
-    /// The identity of a node with this configuration.
     pub fn new(config: &Config, store: StoreId, incarnation: IncarnationId) -> Self {
         Self {
             cluster: config.cluster.id,
@@ -53,7 +52,7 @@ pub struct LinkOptions {
     pub connect_timeout: Duration,
     /// The longest silence of a peer while requests are outstanding.
     pub idle_timeout: Duration,
-    /// The first wait before connecting again.
+    /// The initial reconnect backoff.
     pub reconnect_min: Duration,
     pub reconnect_max: Duration,
 }
@@ -71,22 +70,19 @@ pub struct Link {
     pub(super) outstanding: AtomicU32,
     next_call: AtomicU64,
     has_ended: AtomicBool,
-    /// Wakes the actor while it waits for its next attempt to connect.
+    /// Wakes the actor from its reconnect backoff.
     pub(super) changed: Notify,
 }
 
 /// The state of one connection. Dropping it fails the calls in flight.
 pub(super) struct Connected {
-    /// Outgoing frames.
     pub outbox: Arc<Outbox>,
-    /// Calls in flight.
     pub calls: PendingCalls,
     /// The incarnation of the peer.
     pub incarnation: IncarnationId,
 }
 
 impl Link {
-    /// A link that is not up yet.
     pub fn new(
         peer: NodeId,
         addresses: &[&str],
@@ -113,7 +109,7 @@ impl Link {
         self.peer
     }
 
-    /// The address at which it is reached, or tried next.
+    /// The connected address, or the next one to try.
     pub fn address(&self) -> String {
         self.addresses().current().to_owned()
     }
@@ -124,7 +120,7 @@ impl Link {
             .unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes the addresses that are known of the peer now, and connects to another one if it has to.
+    /// Updates the peer's known addresses, and reconnects if necessary.
     pub(super) fn go_to(&self, addresses: &[&str]) {
         let is_up = self.is_up();
         let has_moved = self.addresses().replace(addresses, is_up);
@@ -133,18 +129,18 @@ impl Link {
         }
     }
 
-    /// Ends the link for good.
+    /// Closes the link permanently.
     pub(super) fn end(&self) {
         self.has_ended.store(true, Ordering::Relaxed);
         self.disconnect();
     }
 
-    /// Notes the address of a new connection. Returns whether the link is still meant to go there.
+    /// Records the address of a new connection. Returns whether the link should still use that address.
     pub(super) fn reached(&self, address: &str) -> bool {
         !self.has_ended() && self.addresses().reached(address)
     }
 
-    /// Whether it has ended for good.
+    /// Whether the link is closed permanently.
     pub fn has_ended(&self) -> bool {
         self.has_ended.load(Ordering::Relaxed)
     }
@@ -156,7 +152,6 @@ impl Link {
         self.changed.notify_one();
     }
 
-    /// Whether it is connected.
     pub fn is_up(&self) -> bool {
         self.connected().is_some()
     }
@@ -174,8 +169,8 @@ impl Link {
         self.connected().as_ref().map(|own| own.incarnation)
     }
 
-    /// Whether the peer still replies. It gets half of the time of a handshake, because a handshake
-    /// waits for the result.
+    /// Whether the peer still replies. The timeout is half the handshake timeout, because a handshake waits for the
+    /// result.
     pub async fn is_responsive(&self) -> bool {
         let wait = self.options.connect_timeout / 2;
         let reply = self.call(ClockQuery::KIND, encode(&ClockQuery), wait).await;
@@ -227,7 +222,7 @@ impl Link {
     fn ask(&self, kind: Kind, body: Bytes, wait: Duration) -> Result<Answer, CallError> {
         let (peer, len, limit) = (self.peer, body.len(), MESSAGE_LEN_MAX - HEADER_LEN);
         if len > limit {
-            // The peer would close the connection over it, and fail all other requests in flight.
+            // The peer would close the connection, which would fail all other requests in flight.
             return Err(CallError::CallTooLarge { peer, len, limit });
         }
         let call = self.next_call.fetch_add(1, Ordering::Relaxed);

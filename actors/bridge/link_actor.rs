@@ -1,4 +1,4 @@
-//! The actor behind a link: it reconnects whenever the connection breaks, and passes replies on.
+//! The actor of a link: it reconnects whenever the connection breaks, and forwards replies.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -25,27 +25,24 @@ use super::pending_calls::PendingCalls;
 use crate::runtime::{Runtime, StoreRebuild, Stream, post_to};
 use crate::wire::{FrameReader, Outbox, ReadError, request_frame};
 
-/// The longest frame of a link: a chunk with its header, or a batch that one more item took over the
-/// length of a chunk.
+/// The longest frame of a link: a chunk with its header, or a batch whose last item made it longer than a chunk.
 pub(super) const LINK_FRAME_LEN_MAX: u32 = (2 * CHUNK_LEN + HEADER_LEN) as u32;
 
-/// Takes the refusal of a peer that has gone on without this node.
+/// Handles a peer's refusal that says this node was force-removed.
 pub type OnForceRemoved = Arc<dyn Fn(NodeId, &RequestError) + Send + Sync>;
 
-/// The dependencies of a link actor.
 #[derive(Clone)]
 pub struct LinkParts {
-    /// The network and randomness.
     pub runtime: Runtime,
     /// The receivers of events and replies, by shard.
     pub coordinators: Vec<Recipient<PeerEvent>>,
     /// Fetches the buckets of a peer that comes up.
     pub layout_sync: Recipient<PeerUp>,
-    /// Whether the store is new, and those of the peers.
+    /// The rebuild state of this store and of the peers' stores.
     pub rebuild: Arc<StoreRebuild>,
     /// The connections of peers to this node.
     pub peer_connections: Arc<PeerConnections>,
-    /// Called when a peer has gone on without this node.
+    /// Called when a peer reports that this node was force-removed.
     pub force_removed: OnForceRemoved,
     /// Called when another live process has the id of this node.
     pub fatal: Arc<dyn Fn(&str) + Send + Sync>,
@@ -55,7 +52,6 @@ pub struct LinkParts {
 pub struct LinkActor(LinkTask);
 
 impl LinkActor {
-    /// The actor of a link of the shard `shard`.
     pub fn new(link: Arc<Link>, parts: LinkParts, shard: usize) -> Self {
         Self(LinkTask { link, parts, shard })
     }
@@ -89,7 +85,7 @@ struct LinkTask {
     shard: usize,
 }
 
-/// The cause of a link's end.
+/// Why a connection ended.
 #[derive(Debug, thiserror::Error)]
 enum LinkError {
     #[error("could not connect: {0}")]
@@ -115,7 +111,7 @@ enum LinkError {
 }
 
 impl LinkTask {
-    /// Runs until the link has ended for good.
+    /// Runs until the link is closed permanently.
     async fn run(self) {
         let mut entropy = self.parts.runtime.entropy.fork();
         let mut wait = self.link.options.reconnect_min;
@@ -155,7 +151,7 @@ impl LinkTask {
             // together.
             let half = wait / 2;
             let jitter = half.mul_f64((entropy.next_u64() >> 40) as f64 / (1_u64 << 24) as f64);
-            // A link that has another address now does not wait for it.
+            // An address change cuts the backoff short.
             let _ = tokio::time::timeout(half + jitter, self.link.changed.notified()).await;
             wait = (wait * 2).min(self.link.options.reconnect_max);
         }
@@ -192,7 +188,7 @@ impl LinkTask {
         request_frame(Hello::KIND, 1, 0, encode_as(Hello::KIND, &hello)).encode(&mut bytes);
         stream.write_all(&bytes).await?;
         let mut reader = FrameReader::from_node(&mut stream, LINK_FRAME_LEN_MAX);
-        // The peer sends nothing behind its welcome before the first request.
+        // The peer sends nothing between its welcome and the first request.
         let welcome = self.welcomed(&reader.first_frame().await?)?;
         Ok((stream, welcome))
     }
@@ -223,7 +219,7 @@ impl LinkTask {
             incarnation: welcome.incarnation,
         });
         if !self.link.reached(address) {
-            // That was decided while it connected.
+            // The link was closed or redirected while it was connecting.
             outbox.close();
         }
         let Link { peer, .. } = *self.link;
@@ -265,7 +261,7 @@ impl LinkTask {
             let heard = match tokio::time::timeout(interval, reader.frames(&mut frames)).await {
                 Ok(Ok(())) => true,
                 Ok(Err(error)) => return error.into(),
-                // A part of a large frame, perhaps.
+                // Part of a large frame may have arrived.
                 Err(_) => reader.received() > received,
             };
             match silence.look(heard, outstanding) {
@@ -300,7 +296,7 @@ impl LinkTask {
             ReplicaGet::KIND => PeerEvent::Got(peer, decode(kind, &body)?),
             Forward::KIND => PeerEvent::Forwarded(peer, decode(kind, &body)?),
             _ => {
-                tracing::warn!(%peer, %kind, "ignored a reply to no request");
+                tracing::warn!(%peer, %kind, "ignored a reply without a matching request");
                 return Ok(());
             }
         };

@@ -1,4 +1,4 @@
-//! The writer of a node's links: they follow the members.
+//! Keeps a node's links in line with the member list. It is their only writer.
 //!
 //! ```text
 //!   gossip: members ─┐                ┌─► a new link in each lane
@@ -17,25 +17,24 @@ use super::link::{Link, LinkOptions, PeerIdentity};
 use super::links::{Links, ShardLinks};
 use crate::runtime::Snapshot;
 
-/// Opens and ends the links of a node.
+/// Opens and closes the links of a node.
 pub struct LinkKeeper {
     pub links: Links,
-    /// What the node shows to its peers.
     pub identity: PeerIdentity,
     /// The timeouts of new links.
     pub options: LinkOptions,
     /// The addresses of the other founding members.
     pub configured: BTreeMap<NodeId, String>,
-    /// The addresses that the seeds have named.
+    /// The addresses learned from seeds.
     pub named: NamedBySeeds,
     /// The owners of data.
     pub ring: Snapshot<Ring>,
-    /// Starts the actor of a new link on a shard: the first of its lane.
+    /// Starts the actor of a new link on the first shard of its lane.
     pub start: Box<dyn Fn(ShardId, Arc<Link>) + Send>,
 }
 
 impl LinkKeeper {
-    /// Lets the links follow the members.
+    /// Opens, redirects and closes links to match the members.
     pub fn follow(&self, members: &MemberList) {
         let ring = self.ring.current();
         let owners = ring.layout().members().iter();
@@ -80,7 +79,7 @@ impl LinkKeeper {
         let links: ShardLinks = peers.iter().map(link).collect();
         let new = links.iter().filter(|(peer, _)| !present.contains_key(peer));
         let new: Vec<_> = new.map(|(_, link)| Arc::clone(link)).collect();
-        // Before they connect: a coordinator looks here for a link as soon as it hears that it is up.
+        // Publish before connecting: a coordinator looks up a link as soon as it hears that the link is up.
         lane.replace(links);
         new.into_iter()
             .for_each(|link| (self.start)(ShardId(number), link));

@@ -1,4 +1,4 @@
-//! The links of a node as their users see them.
+//! Read access to the links of a node.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,13 +14,13 @@ pub type ShardLinks = BTreeMap<NodeId, Arc<Link>>;
 
 /// The links of every lane. Each shard has its own lane, up to the limit.
 ///
-/// Peers come and go, so nobody keeps a copy: readers take the links of now from the snapshot of a lane, at most once
-/// a burst. Only the [`LinkKeeper`](super::LinkKeeper) writes it.
+/// Peers come and go, so readers keep no copy: they read the current links from the lane's snapshot, at most once per
+/// burst. Only the [`LinkKeeper`](super::LinkKeeper) writes the snapshot.
 #[derive(Clone)]
 pub struct Links(Arc<[Snapshot<ShardLinks>]>);
 
 impl Links {
-    /// The links of a node with so many shards, which has no peers yet.
+    /// Empty lanes for a node with `shards` shards.
     pub fn new(shards: u16) -> Self {
         let lanes = 0..shards.clamp(1, LINKS_PER_PEER_MAX);
         Self(lanes.map(|_| Snapshot::new(ShardLinks::new())).collect())
@@ -31,7 +31,6 @@ impl Links {
         &self.0[shard.index() % self.0.len()]
     }
 
-    /// Every lane.
     pub fn lanes(&self) -> &[Snapshot<ShardLinks>] {
         &self.0
     }

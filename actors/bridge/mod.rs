@@ -6,7 +6,7 @@
 //! ```
 //!
 //! The node that connects sends requests, the node that accepts sends replies. `Peers::call` is for
-//! everything that is not hot: one request, one reply, to this node or another.
+//! everything off the hot path: one request, one reply, to this node or another.
 
 mod call_error;
 mod link;

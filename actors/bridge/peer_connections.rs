@@ -9,14 +9,13 @@ use crate::wire::Outbox;
 
 type Inbound = BTreeMap<NodeId, Vec<(IncarnationId, Weak<Outbox>)>>;
 
-/// The open connections by peer. An ended one is removed when the peer opens the next.
+/// The open connections by peer. A closed connection is removed when the peer opens the next.
 #[derive(Default)]
 pub struct PeerConnections {
     inbound: Mutex<Inbound>,
 }
 
 impl PeerConnections {
-    /// Adds a connection.
     pub fn add(&self, peer: NodeId, incarnation: IncarnationId, outbox: &Arc<Outbox>) {
         let mut inbound = self.inbound();
         let connections = inbound.entry(peer).or_default();

@@ -8,7 +8,6 @@ use cartwheel::node::{NodeId, OperationId};
 #[derive(Message)]
 #[rtype(result = "()")]
 pub enum PeerEvent {
-    /// The link is up.
     Up(NodeId),
     /// The link is down; requests in flight on it get no reply.
     Down(NodeId),
@@ -26,7 +25,7 @@ pub enum PeerEvent {
 pub struct PeerUp(pub NodeId);
 
 impl PeerEvent {
-    /// The number of requests in flight that the event ends.
+    /// The number of requests in flight that the event completes.
     pub fn items(&self) -> usize {
         match self {
             Self::Up(_) | Self::Down(_) => 0,

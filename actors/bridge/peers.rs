@@ -16,7 +16,6 @@ use crate::runtime::Snapshot;
 /// The default timeout of a call, far more than a healthy node needs.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// All nodes that can be called, including this one.
 #[derive(Clone)]
 pub struct Peers {
     node: NodeId,
@@ -34,7 +33,6 @@ enum Callers {
 }
 
 impl Peers {
-    /// The peers behind these links.
     pub fn new(node: NodeId, links: Snapshot<ShardLinks>) -> Self {
         Self {
             node,
@@ -49,7 +47,7 @@ impl Peers {
         Arc::clone(self.router.get_or_init(|| Arc::new(router)))
     }
 
-    /// The same nodes, restricted to messages of extensions.
+    /// A handle that may send only extension messages.
     pub fn for_extensions(self) -> Self {
         Self {
             callers: Callers::Extension,
@@ -61,13 +59,12 @@ impl Peers {
         self.node
     }
 
-    /// The other nodes that this one knows now: the members of the layout, and nodes that wait to join it.
+    /// The currently known peers: the members of the layout, and nodes that wait to join it.
     pub fn nodes(&self) -> impl Iterator<Item = NodeId> + use<> {
         let nodes: Vec<NodeId> = self.links.read().keys().copied().collect();
         nodes.into_iter()
     }
 
-    /// The link to a peer.
     pub fn link(&self, peer: NodeId) -> Option<Arc<Link>> {
         self.links.read().get(&peer).cloned()
     }
@@ -81,7 +78,7 @@ impl Peers {
         self.call_within(node, message, CALL_TIMEOUT).await
     }
 
-    /// The same with a given timeout.
+    /// Like `call`, with a given timeout.
     pub async fn call_within<M>(
         &self,
         node: NodeId,

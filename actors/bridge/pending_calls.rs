@@ -1,5 +1,5 @@
 //! Calls in flight on one connection, and their credits: one class for nodes, and one for extensions,
-//! which must not hold up the others.
+//! which must not block the calls of nodes.
 //!
 //! A credit comes back with the reply or with the end of the connection, not when the caller stops
 //! waiting: until then the peer works on the call.
@@ -27,7 +27,6 @@ pub(super) struct PendingCalls {
 /// All credits of the call's class are in use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct CreditsSpent {
-    /// The number of credits.
     pub limit: u32,
 }
 

@@ -32,7 +32,6 @@ impl<M: Message<Reply: 'static>> actix::Message for Call<M> {
     type Result = Result<M::Reply, RequestError>;
 }
 
-/// The handlers of a node, by kind.
 #[derive(Default)]
 pub struct Router {
     handlers: BTreeMap<Kind, Box<dyn ErasedHandler>>,
@@ -49,7 +48,7 @@ impl Router {
         self.insert(move |message, _| Box::pin(handler(message)));
     }
 
-    /// The same for a handler that is an actor of `node`.
+    /// Like `route`, for a handler that is an actor of `node`.
     pub fn to_actor<M, A>(&mut self, node: NodeId, actor: &Addr<A>)
     where
         M: Message<Reply: Send + 'static> + Send + 'static,
@@ -62,7 +61,7 @@ impl Router {
         });
     }
 
-    /// The same for a handler that gets the time that the sender waits.
+    /// Like `route`, for a handler that also gets the sender's timeout.
     pub fn route_within<M, F>(&mut self, handler: impl Fn(M, Duration) -> F + Send + Sync + 'static)
     where
         M: Message + 'static,
@@ -72,7 +71,7 @@ impl Router {
         self.insert(move |message, envelope| Box::pin(handler(message, envelope.wait)));
     }
 
-    /// The same for a handler that gets the encoded length of the message.
+    /// Like `route`, for a handler that also gets the encoded length of the message.
     pub fn route_with_len<M, F>(&mut self, handler: impl Fn(M, usize) -> F + Send + Sync + 'static)
     where
         M: Message + 'static,
@@ -173,7 +172,7 @@ where
     }
 }
 
-/// A kind of the table without a handler: the node does not start.
+/// A message kind without a handler: the node does not start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("no handler is registered for kind {kind}")]
 pub struct MissingHandler {

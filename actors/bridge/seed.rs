@@ -1,4 +1,4 @@
-//! A seed: a node asks this member for the addresses of all others, as a client does.
+//! Seeds: a node asks a seed for the addresses of all members, over the client protocol.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,23 +17,23 @@ use tokio::time::{sleep, timeout};
 use crate::runtime::{Network, Stream};
 use crate::wire::{FrameReader, ReadError, request_frame};
 
-/// The time that the seed has for its reply.
+/// The timeout of a seed's reply.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A member of the cluster that a node joins.
 #[derive(Clone)]
 pub struct Seed {
-    /// Its address for clients.
+    /// Its client address.
     pub address: String,
     pub cluster: ClusterId,
     /// The node that joins.
     pub node: NodeId,
     pub network: Arc<dyn Network>,
-    /// The time between two attempts.
+    /// The delay between attempts.
     pub pause: Duration,
 }
 
-/// Why a seed has named no members.
+/// Why a seed returned no members.
 #[derive(Debug, thiserror::Error)]
 enum SeedError {
     #[error("could not connect: {0}")]
@@ -49,7 +49,7 @@ enum SeedError {
 }
 
 impl Seed {
-    /// The other nodes of the cluster with their addresses for nodes. This waits until the seed replies.
+    /// The other nodes of the cluster, with their bridge addresses. Retries until the seed replies.
     pub async fn members(self) -> Vec<(NodeId, String)> {
         let mut is_logged = false;
         loop {

@@ -1,4 +1,4 @@
-//! The vote of an old member on the open change of the layout. `src/cluster/cancel.rs` decides.
+//! An old member's vote to confirm or cancel the layout change in progress. The logic is in `src/cluster/cancel.rs`.
 
 use actix::{Addr, Context, Handler, Message};
 use bytes::Bytes;
@@ -27,12 +27,12 @@ pub(super) fn routes(node: NodeId, actor: &Addr<RingActor>, router: &mut Router)
     });
 }
 
-/// Casts a vote. Replies with the node's layout once the vote is saved, or with nothing if the node can't cast it.
+/// Casts a vote. Replies with the node's layout once the vote is saved, or with `None` if the node can't cast it.
 #[derive(Message)]
 #[rtype(result = "Result<Option<LayoutState>, RequestError>")]
 pub(super) struct CastVote {
     pub(super) vote: ChangeVote,
-    /// False to repeat the vote only, if the node has cast it before a restart.
+    /// If false, only repeats a vote that the node cast before a restart.
     pub(super) is_new: bool,
 }
 

@@ -19,14 +19,13 @@ use crate::runtime::{Clock, Snapshot};
 /// The time between two rounds. Clocks drift far more slowly than by the limit per round.
 const ROUND: Duration = Duration::from_secs(3);
 
-/// The same while too few members reply: the stamps of this node stay behind until then.
+/// The interval while too few members reply. Until enough do, this node holds its write timestamps back.
 const UNVERIFIED_ROUND: Duration = Duration::from_millis(500);
 
-/// Measures the offsets of the peers' clocks.
 #[derive(Clone)]
 pub struct ClockWatch {
     pub peers: Peers,
-    /// The members, of which a majority verifies the local clock.
+    /// The members: a majority of them verifies the local clock.
     pub ring: Snapshot<Ring>,
     pub clock: Arc<dyn Clock>,
     /// The measured offsets, as coordinators read them.

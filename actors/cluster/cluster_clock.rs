@@ -7,8 +7,7 @@ use cartwheel::time::WallTime;
 
 use crate::runtime::{Clock, Snapshot};
 
-/// A clock that shows the same time on every node, to within half of a round trip, as long as most wall clocks are
-/// right.
+/// A clock that agrees on all nodes to within half a round trip, as long as most wall clocks are right.
 #[derive(Clone)]
 pub struct ClusterClock {
     pub clock: Arc<dyn Clock>,

@@ -1,4 +1,4 @@
-//! The end of a node that has left its cluster. `src/cluster/decommission.rs` decides.
+//! Shuts down a decommissioned node. The logic is in `src/cluster/decommission.rs`.
 
 use std::time::Duration;
 
@@ -14,11 +14,10 @@ use crate::runtime::Snapshot;
 
 const CHECK_EVERY: Duration = Duration::from_secs(1);
 
-/// Checks in a row that a node passes before it ends. Meanwhile the members save its report, clients learn the layout,
-/// and an operator who waits at this node sees the end of the change.
+/// Consecutive checks that a node passes before it shuts down. Meanwhile the members save its report, clients learn the
+/// layout, and an operator who waits at this node sees the layout change finish.
 const CHECKS: u32 = 10;
 
-/// Watches for the end of this node's membership.
 pub struct Decommission {
     pub node: NodeId,
     pub ring: Snapshot<Ring>,
@@ -27,7 +26,7 @@ pub struct Decommission {
 }
 
 impl Decommission {
-    /// Waits until the cluster needs this node no more.
+    /// Waits until the cluster no longer needs this node.
     pub async fn wait(&self) {
         let mut passed = 0;
         while passed < CHECKS {

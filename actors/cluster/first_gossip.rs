@@ -8,7 +8,7 @@ use cartwheel::membership::{Gossip, GossipOptions, Profile};
 use cartwheel::node::IncarnationId;
 use cartwheel::time::Moment;
 
-/// The gossip of a starting node under a configuration. The other founding members are its seeds.
+/// The gossip state of a starting node. The other founding members are its seeds.
 pub fn first_gossip(config: &Config, incarnation: IncarnationId, now: Moment) -> Gossip {
     let options = GossipOptions {
         node: config.node.id,

@@ -8,7 +8,7 @@ use cartwheel::layout::{Layout, LayoutMember};
 use cartwheel::limits::N_DEFAULT;
 use cartwheel::ring::Ring;
 
-/// The first ring under a configuration.
+/// The ring that a configuration describes.
 pub fn first_ring(config: &Config) -> Ring {
     let members = config.cluster.members.iter().map(|member| LayoutMember {
         node: member.id,

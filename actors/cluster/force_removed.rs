@@ -1,7 +1,7 @@
-//! The end of a node that was declared lost: the others have gone on without it (decision 52).
+//! Shuts down a force-removed node: the cluster has continued without it (decision 52).
 //!
-//! Its data stays. It never serves again: its clients would read old values, and with others like it, it could agree on
-//! layouts of their own.
+//! The node keeps its data but never serves again: its clients would read stale values, and several such nodes could
+//! commit layouts of their own (split brain).
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -18,24 +18,24 @@ use super::ring::{RingActor, Saved};
 use crate::bridge::OnForceRemoved;
 use crate::runtime::{Snapshot, StoreRebuild, read_metadata};
 
-/// Its key in the family of node metadata.
+/// The key of the reason in the metadata column family.
 const KEY: &[u8] = b"declared-lost";
 
-/// Ends the node once a peer refuses it as lost.
+/// Shuts the node down once a peer refuses it as force-removed.
 #[derive(Clone)]
 pub struct ForceRemoved {
     pub ring: Snapshot<Ring>,
     pub members: Members,
-    /// Whether the store is new.
+    /// Whether the store is rebuilding.
     pub rebuild: Arc<StoreRebuild>,
     /// Saves the reason.
     pub ring_actor: Addr<RingActor>,
-    /// Ends the node.
+    /// Shuts the node down.
     pub fatal: Arc<dyn Fn(&str) + Send + Sync>,
 }
 
 impl ForceRemoved {
-    /// For links that a peer has refused.
+    /// The callback for links that a peer has refused.
     pub fn on_refusal(self) -> OnForceRemoved {
         Arc::new(move |peer, refusal| {
             if let RequestError::ForceRemoved { lineage, .. } = refusal {
@@ -45,29 +45,29 @@ impl ForceRemoved {
         })
     }
 
-    /// Ends this node, for good unless its store is new: a peer has gone on without it. It stays if it has gone on
-    /// without others itself, or has removed the peer.
+    /// Shuts this node down because a peer has force-removed it; permanently, unless its store is rebuilding. The node
+    /// keeps running if it has itself committed a layout without other members, or has removed the peer.
     async fn end_node(&self, peer: NodeId, lineage: &[u64], reason: String) {
         let ends = self.ring.read().layout().lineage().ends_for(lineage);
         if !ends || self.members.current().list().is_lost(peer) {
             return;
         }
-        // A node that has lost its disk may have followed another lineage before: it ends, too, since clients may not
-        // write to it now, but it may start again where only nodes of that lineage reach it.
+        // A node that has lost its disk may have followed another lineage before. It shuts down too, since clients must
+        // not write to it now, but may restart where only nodes of that lineage reach it.
         if !self.rebuild.is_rebuilding() {
             let saved = self.ring_actor.send(SaveReason(reason.clone())).await;
             let saved = saved.map_err(|error| error.to_string());
             if let Err(error) = saved.and_then(|saved| saved.map_err(|error| error.to_string())) {
-                tracing::warn!(%error, "could not save that this node was declared lost");
+                tracing::warn!(%error, "could not record that this node was force-removed");
             }
         }
         (self.fatal)(&reason);
     }
 }
 
-/// The reason why the node may not start; nothing unless it was declared lost.
+/// Why the node may not start; `None` unless it was force-removed.
 pub fn reason_of_loss(store: &dyn ReplicaStore) -> Result<Option<String>, StoreError> {
-    read_metadata(store, KEY, "reason of the loss", |reason| {
+    read_metadata(store, KEY, "force-removal reason", |reason| {
         Ok::<_, Infallible>(String::from_utf8_lossy(reason).into_owned())
     })
 }

@@ -28,14 +28,13 @@ use super::ring::{RingActor, SaveMembers};
 use crate::bridge::{Call, CallError, LinkKeeper, Peers, Router, Seed};
 use crate::runtime::{Clock, Snapshot, post};
 
-/// The longest wait for a peer in an exchange with all.
+/// The timeout per peer when gossiping with all peers at once.
 const EXCHANGE_TIME: Duration = Duration::from_secs(1);
 
-/// The dependencies of the actor.
 pub struct GossipParts {
     /// Saves the list.
     pub ring_actor: Addr<RingActor>,
-    /// Tells the disk usage.
+    /// For the disk usage.
     pub store: Weak<dyn ReplicaStore>,
     pub peers: Peers,
     pub clock: Arc<dyn Clock>,
@@ -47,18 +46,17 @@ pub struct GossipParts {
     pub snapshot: Snapshot<Gossip>,
     /// Opens links to new members.
     pub links: LinkKeeper,
-    /// Name the members at the start, and while a link is down.
+    /// Asked for the members at the start, and while a link is down.
     pub seeds: Vec<Seed>,
 }
 
-/// Exchanges the member list with the peers.
 pub struct GossipActor {
     parts: GossipParts,
     gossip: Gossip,
 }
 
 impl GossipActor {
-    /// An actor that goes on from the snapshot.
+    /// An actor that resumes from the snapshot.
     pub fn new(parts: GossipParts) -> Self {
         let gossip = Gossip::clone(&parts.snapshot.read());
         Self { parts, gossip }
@@ -70,8 +68,8 @@ impl GossipActor {
         router.to_actor::<MembersPush, _>(node, actor);
     }
 
-    /// Begins a round, and waits for the next. It begins a whole interval later, so that a pause causes no
-    /// burst of rounds.
+    /// Begins a round, and schedules the next a whole interval later, so that a process pause causes no burst of
+    /// rounds.
     fn round(&mut self, context: &mut Context<Self>) {
         context.run_later(self.parts.round, Self::round);
         let now = self.parts.clock.now();
@@ -85,7 +83,7 @@ impl GossipActor {
         }
     }
 
-    /// The peer behind a contact. Nodes have links to all seeds from the start.
+    /// Resolves a contact to a peer. Nodes have links to all seeds from the start.
     fn peer(&self, contact: &Contact) -> Option<NodeId> {
         let peers = &self.parts.peers;
         match contact {
@@ -97,7 +95,7 @@ impl GossipActor {
         }
     }
 
-    /// Exchanges lists with a peer. The call ends with its timeout, so that few are in flight.
+    /// Exchanges member lists with a peer. The call's timeout bounds the calls in flight.
     fn pull(&self, peer: NodeId, context: &mut Context<Self>) {
         let (peers, digest) = (self.parts.peers.clone(), self.gossip.digest());
         let pull = async move { peers.call(peer, MembersPull { digest }).await };
@@ -105,12 +103,12 @@ impl GossipActor {
             Ok(pulled) => actor.push(peer, pulled, context),
             // The silence of a peer raises its phi, and a later round repeats the exchange.
             Err(CallError::Unreachable { .. }) => {}
-            Err(error) => tracing::debug!(%peer, %error, "could not compare members with a peer"),
+            Err(error) => tracing::debug!(%peer, %error, "could not gossip with a peer"),
         });
         context.spawn(pulled);
     }
 
-    /// Takes the news of a peer, and sends it those of this node.
+    /// Merges the peer's newer entries, and sends the peer the entries that it lacks.
     fn push(&mut self, peer: NodeId, pulled: MembersPulled, context: &mut Context<Self>) {
         self.merge(pulled.newer);
         let newer = self.answer(&pulled.digest);
@@ -134,7 +132,7 @@ impl GossipActor {
         }));
     }
 
-    /// Asks a seed again once a link is down: the peer may have moved, and no other may be left to tell.
+    /// Asks a seed again once a link is down: the peer may have a new address that no reachable node knows.
     fn ask_when_needed(seed: Seed, context: &mut Context<Self>) {
         context.run_later(seed.pause, move |actor, context| {
             let peers = &actor.parts.peers;
@@ -215,7 +213,7 @@ impl Handler<Call<MembersPush>> for GossipActor {
     }
 }
 
-/// Exchanges lists with all peers at once: what operators have decided at one node counts at every other.
+/// Exchanges member lists with all peers at once, so that a command given at one node applies at every node.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct ExchangeAll;
@@ -234,7 +232,7 @@ impl Handler<ExchangeAll> for GossipActor {
         let pulled = wrap_future(join_all(pulls));
         Box::pin(pulled.map(|pulled, actor: &mut Self, context| {
             for (peer, pulled) in pulled {
-                // A peer that does not reply gets the news with a later round.
+                // A peer that does not reply is updated in a later round.
                 if let Ok(Ok(pulled)) = pulled {
                     actor.push(peer, pulled, context);
                 }
@@ -243,7 +241,7 @@ impl Handler<ExchangeAll> for GossipActor {
     }
 }
 
-/// Publishes how far this node has come with the changes of the layout.
+/// Publishes this node's progress in the layout change.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct Report(pub Progress);

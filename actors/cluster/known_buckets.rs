@@ -1,4 +1,4 @@
-//! The buckets that requests name.
+//! Resolves the bucket names in requests.
 
 use std::sync::Arc;
 
@@ -9,18 +9,17 @@ use cartwheel::ring::Ring;
 use super::layout_sync::AskForBuckets;
 use crate::runtime::Snapshot;
 
-/// The buckets of the cluster, as requests need them: a node that was away learns of new ones before it says that there are
-/// none.
+/// Bucket lookup for requests: a node that was down fetches new buckets before it reports a bucket as missing.
 #[derive(Clone)]
 pub struct KnownBuckets {
-    /// The ring, with the buckets that this node has heard of.
+    /// The ring, with the buckets that this node knows.
     pub ring: Snapshot<Ring>,
-    /// Asks the others.
+    /// Asks the peers for unknown buckets.
     pub ask: Recipient<AskForBuckets>,
 }
 
 impl KnownBuckets {
-    /// The ring with a bucket, if a majority of the members has not said that there is none.
+    /// A ring that has the bucket. The bucket is reported missing only after a majority of the members has replied.
     pub async fn ring_of(&self, bucket: &str) -> Result<Arc<Ring>, RequestError> {
         let is_unknown = || self.ring.read().bucket(bucket).is_err();
         if is_unknown()

@@ -21,16 +21,16 @@ use super::ring::{Follow, RingActor};
 use crate::bridge::{CallError, PeerUp, Peers};
 use crate::runtime::Snapshot;
 
-/// The pause between two requests to one peer.
+/// The delay between two requests to one peer.
 const REPEAT_AFTER: Duration = Duration::from_millis(100);
 
 /// The delay before a starting node retries a silent peer.
 const RETRY_AFTER: Duration = Duration::from_millis(50);
 
-/// The pause after all peers were asked: a client may have the name of a bucket wrong, and asks again and again.
+/// The delay after all peers were asked: a client may keep sending a misspelled bucket name.
 const ASK_AGAIN_AFTER: Duration = Duration::from_millis(250);
 
-/// The time that a peer has for its layout while requests wait for it.
+/// The timeout for a peer's layout while requests wait for it.
 const ASK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Fetches buckets from peers and hands them to the ring.
@@ -39,16 +39,16 @@ pub struct LayoutSource {
     pub peers: Peers,
     /// The ring, with the known buckets.
     pub ring: Snapshot<Ring>,
-    /// Follows fetched layouts.
+    /// Adopts fetched layouts.
     pub ring_actor: Addr<RingActor>,
 }
 
 impl LayoutSource {
-    /// Fetches the layout of every peer, with its buckets. A silent peer gets `wait`.
+    /// Fetches the layout of every peer, with its buckets, and waits at most `wait` for each.
     pub async fn fetch_all(&self, wait: Duration) {
         let fetches = self.peers.nodes().map(|peer| async move {
             let fetched = async {
-                // Until the link is up, and the peer has started as well.
+                // Retry until the link is up and the peer has started.
                 while self.fetch(peer).await.is_err() {
                     tokio::time::sleep(RETRY_AFTER).await;
                 }
@@ -59,8 +59,8 @@ impl LayoutSource {
         futures::future::join_all(fetches).await;
     }
 
-    /// Fetches the layouts of the peers until a majority of the members has replied: one of these knows each bucket. The
-    /// error is that of a request for a bucket that only others know.
+    /// Fetches the peers' layouts until a majority of the members has replied: every bucket is known to one of them.
+    /// The error is the reply to a request for a bucket that this node does not know.
     pub async fn ask_all(&self) -> Result<(), RequestError> {
         loop {
             let ring = self.ring.current();
@@ -124,13 +124,12 @@ pub struct LayoutSyncActor {
     source: LayoutSource,
     phases: Phases,
     requests: SyncRequests,
-    /// Those who wait for the next time that all peers are asked.
+    /// The requests that wait for the next query of all peers.
     waiting: Vec<oneshot::Sender<Result<(), RequestError>>>,
     is_asking: bool,
 }
 
 impl LayoutSyncActor {
-    /// An actor without requests in flight.
     pub fn new(source: LayoutSource, phases: Phases) -> Self {
         Self {
             source,
@@ -141,8 +140,8 @@ impl LayoutSyncActor {
         }
     }
 
-    /// Asks all peers for all who wait. Those who come meanwhile wait for the next time: a bucket may have been created
-    /// since the peers have replied.
+    /// Queries all peers once for all waiting requests. Later requests wait for the next query: their bucket may have
+    /// been created after the peers replied.
     fn ask(&mut self, context: &mut Context<Self>) {
         self.is_asking = !self.waiting.is_empty();
         if !self.is_asking {
@@ -210,7 +209,7 @@ impl Supervised for LayoutSyncActor {
     }
 }
 
-/// Asks a majority of the members for buckets that this node has not heard of. The error means that too few reply.
+/// Asks a majority of the members for buckets that this node does not know. Fails if too few reply.
 #[derive(Message)]
 #[rtype(result = "Result<(), RequestError>")]
 pub struct AskForBuckets;
@@ -229,7 +228,7 @@ impl Handler<AskForBuckets> for LayoutSyncActor {
     }
 }
 
-/// Fetches the buckets of a peer that seems to know one unknown here.
+/// Fetches the buckets of a peer that seems to know a bucket that this node does not.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct SyncBuckets(pub NodeId);

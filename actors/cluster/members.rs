@@ -1,4 +1,4 @@
-//! The member list of a node, for everything beside the gossip.
+//! Access to the member list from outside the gossip actor.
 
 use std::sync::Arc;
 

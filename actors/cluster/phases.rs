@@ -1,11 +1,11 @@
-//! Follows the changes of the layout (REPLICATION.md, section 9).
+//! Advances the phases of a layout change (REPLICATION.md, section 9).
 //!
 //! ```text
 //!   gossip: what each node has reached ─► the next phase ─► ring: saves it ─► gossip: this node has reached it
 //!                                      └► a newer epoch ─► LayoutPull from the node that has it
 //! ```
 //!
-//! `src/cluster/phases.rs` decides. A restart loses a step, which the next round repeats.
+//! The logic is in `src/cluster/phases.rs`. A restart loses a step, which the next round repeats.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,21 +27,20 @@ use super::ring::{Follow, RingActor};
 use crate::bridge::Peers;
 use crate::runtime::{Clock, Snapshot, post};
 
-/// The dependencies of the watch.
 #[derive(Clone)]
 pub struct Phases {
     pub node: NodeId,
-    /// The time between two looks.
+    /// The polling interval.
     pub round: Duration,
     pub ring: Snapshot<Ring>,
     pub ring_actor: Addr<RingActor>,
-    /// What the nodes have published.
+    /// The progress that the nodes have gossiped.
     pub members: Members,
     pub peers: Peers,
     pub clock: Arc<dyn Clock>,
-    /// What this node has copied of its new slices.
+    /// This node's progress in transferring its new slices.
     pub rebalance: Snapshot<Rebalance>,
-    /// The newest settled epoch in which it had nothing left to hand on.
+    /// The newest stable epoch in which this node had no records left to drain.
     pub drained_epoch: Snapshot<u64>,
 }
 
@@ -58,7 +57,7 @@ impl Phases {
         }
     }
 
-    /// Confirms the open change once its new owners are ready. Returns its epoch if that is news.
+    /// Confirms the layout change once its new owners are ready. Returns its epoch if it is newly confirmed.
     async fn confirm(&self, confirmed: u64) -> Option<u64> {
         let ring = self.ring.current();
         let View { epoch, phase } = ring.layout().view();
@@ -75,7 +74,7 @@ impl Phases {
         matches!(voted, Ok(Ok(Some(_)))).then_some(epoch)
     }
 
-    /// The layout that this node has to follow next.
+    /// The layout that this node must adopt next.
     async fn next(&self) -> Option<LayoutState> {
         let ring = self.ring.current();
         let reports = Reports::of(&self.members.current(), self.clock.now());
@@ -119,7 +118,7 @@ impl Phases {
         }
     }
 
-    /// Publishes what this node has saved and copied.
+    /// Publishes this node's saved layout and transfer progress.
     fn report(&self, confirmed: u64) {
         let ring = self.ring.current();
         let gossip = self.members.current();

@@ -1,4 +1,4 @@
-//! Proposes the next epoch of the layout to the members of the current one.
+//! The Paxos proposer: proposes the next epoch of the layout to the members of the current epoch.
 
 use std::time::Duration;
 
@@ -13,23 +13,23 @@ use futures::stream::FuturesUnordered;
 
 use crate::bridge::Peers;
 
-/// The attempts of one request: others may be outpaced by another proposer.
+/// The attempts per request: another proposer may preempt an attempt.
 const ATTEMPTS: usize = 10;
 
-/// The longest time between two of them.
+/// The longest backoff between attempts.
 const PAUSE_MAX_MS: u64 = 200;
 
-/// The time that a member has for a vote, if nobody needs the outcome before.
+/// The timeout of a vote, unless the caller needs the outcome sooner.
 pub const VOTE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Why no epoch was agreed on.
+/// Why no epoch was chosen.
 #[derive(Debug, thiserror::Error)]
 pub enum ProposalError {
     /// Too few members can vote.
     #[error(transparent)]
     Missing(#[from] VotersMissing),
-    /// Others have proposed epochs at the same time, again and again.
-    #[error("{ATTEMPTS} attempts were outpaced by other proposals: try again")]
+    /// Competing proposals preempted every attempt.
+    #[error("{ATTEMPTS} attempts were preempted by other proposals: try again")]
     Preempted,
 }
 
@@ -40,18 +40,17 @@ impl From<ProposalError> for RequestError {
     }
 }
 
-/// Proposes epochs.
 pub struct Proposer<'a> {
     pub node: NodeId,
     pub peers: &'a Peers,
-    /// Spreads the attempts of several proposers.
+    /// Jitter for the retries of competing proposers.
     pub entropy: Box<dyn Entropy + Send>,
-    /// The time that a member has for a vote.
+    /// The timeout of a vote.
     pub timeout: Duration,
 }
 
 impl Proposer<'_> {
-    /// Returns the epoch that the voters agree on, and at which ballot: it may be that of another proposer.
+    /// Returns the chosen epoch, which may be another proposer's, and its ballot.
     pub async fn propose(
         mut self,
         epoch: Epoch,
@@ -73,7 +72,7 @@ impl Proposer<'_> {
         Err(ProposalError::Preempted)
     }
 
-    /// Goes on until the proposal ends.
+    /// Drives a proposal to its end.
     async fn attempt(&self, after: Revision, mut proposal: Proposal<Epoch>) -> ProposalStep<Epoch> {
         let mut replies = FuturesUnordered::new();
         loop {
@@ -92,7 +91,7 @@ impl Proposer<'_> {
         }
     }
 
-    /// Sends a request to a voter. The result tells the proposal of its reply.
+    /// Sends a request to a voter. The result applies the voter's reply to the proposal.
     async fn ask(
         &self,
         voter: NodeId,

@@ -27,7 +27,6 @@ const RING_SHARD: ShardId = ShardId(u16::MAX);
 
 type Fatal = Arc<dyn Fn(&str) + Send + Sync>;
 
-/// Owns the ring.
 pub struct RingActor {
     node: NodeId,
     pub(super) ring: Snapshot<Ring>,
@@ -35,16 +34,16 @@ pub struct RingActor {
     pub(super) completeness: Arc<Locked<Completeness>>,
     pub(super) vote: EpochVote,
     pub(super) change_vote: ChangeVote,
-    /// The newest layout that was given to the disk.
+    /// The newest layout submitted to the store.
     saving: Option<LayoutState>,
     waiting: BTreeMap<Ticket, oneshot::Sender<Result<(), StoreError>>>,
     next_ticket: u64,
-    /// Ends the node, once. A replica would do so at its next write, but a node without data has none.
+    /// Shuts the node down, once. A replica would do so at its next write, but a node without data never writes.
     store_failed: Option<Fatal>,
 }
 
 impl RingActor {
-    /// The given ring with the layout of the store.
+    /// Starts from the given ring, updated with the stored layout.
     pub fn new(
         node: NodeId,
         ring: Snapshot<Ring>,
@@ -73,7 +72,7 @@ impl RingActor {
         let vote = read_metadata(
             &*self.store,
             ChangeVote::KEY,
-            "vote on a change",
+            "layout change vote",
             ChangeVote::parse,
         )?;
         self.change_vote = vote.unwrap_or_default();
@@ -84,13 +83,13 @@ impl RingActor {
         Ok(())
     }
 
-    /// The newest layout, which may be on its way to the disk.
+    /// The newest layout, which may not be durable yet.
     pub(super) fn newest(&self) -> LayoutState {
         let saving = self.saving.clone();
         saving.unwrap_or_else(|| self.ring.read().layout().state().clone())
     }
 
-    /// The newest layout behind the first one.
+    /// The stored layout; `None` while the node has only its initial layout.
     fn stored_layout(&self) -> Result<Option<LayoutState>, StoreError> {
         read_metadata(&*self.store, LayoutState::KEY, "layout", LayoutState::parse)
     }
@@ -158,7 +157,7 @@ impl Handler<Completions> for RingActor {
 /// The reply to a request that waits for the disk.
 pub(super) type Saved<T> = actix::ResponseFuture<Result<T, RequestError>>;
 
-/// Follows a layout from the moment at which it is saved, unless this node has a newer one.
+/// Adopts a layout once it is saved, unless this node has a newer one.
 #[derive(Message)]
 #[rtype(result = "Result<(), RequestError>")]
 pub struct Follow(pub LayoutState);
@@ -172,10 +171,10 @@ impl Handler<Follow> for RingActor {
             let epoch = state.epoch.number;
             let cause = match state.epoch.lineage.has_lost(self.node) {
                 true => format!(
-                    "epoch {epoch} was committed without this node, which others have declared lost: commit through one of its members"
+                    "epoch {epoch} was committed without this node, which was force-removed: commit through one of its members"
                 ),
                 false => format!(
-                    "this node has gone on without others, and they with epoch {epoch}: the two sides stay apart, so commit on the side that you want to change"
+                    "the cluster has split: this node committed a layout without other members, which have continued with epoch {epoch}. The two sides never merge, so commit on the side that you want to change"
                 ),
             };
             return Box::pin(wrap_future(async {
@@ -191,7 +190,7 @@ impl Handler<Follow> for RingActor {
                 Err(RequestError::LayoutRefused { cause })
             }));
         }
-        // What is on its way to the disk is never undone.
+        // A layout that was submitted to the store is never undone.
         let state = known.heard(state).unwrap_or(known);
         if self
             .ring
@@ -217,7 +216,7 @@ impl Handler<Follow> for RingActor {
     }
 }
 
-/// Saves the current mark of the store durably.
+/// Saves the current store state durably.
 #[derive(Message)]
 #[rtype(result = "Result<(), RequestError>")]
 pub struct SaveStoreState;
@@ -231,7 +230,7 @@ impl Handler<SaveStoreState> for RingActor {
     }
 }
 
-/// Saves the list of members: what operators have decided holds after a restart of all nodes.
+/// Saves the member list, so that the commands of operators survive a restart of all nodes.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct SaveMembers(pub Bytes);

@@ -1,4 +1,4 @@
-//! The votes of a node on the next layout. Each is saved before its reply is sent. `src/cluster/voter.rs` decides.
+//! The Paxos acceptor for layouts. Each vote is saved before its reply. The logic is in `src/cluster/voter.rs`.
 
 use actix::fut::wrap_future;
 use actix::{Context, Handler, Message, ResponseActFuture};
@@ -17,7 +17,7 @@ use super::ring::{Follow, RingActor, Saved};
 use crate::bridge::{Call, Router};
 use crate::runtime::read_metadata;
 
-/// Its key in the family of node metadata.
+/// The key of the vote in the metadata column family.
 const KEY: &[u8] = b"vote";
 
 type Voted<T> = Result<T, Refused>;
@@ -86,7 +86,7 @@ impl Handler<Call<LayoutAccept>> for RingActor {
     }
 }
 
-/// Follows an epoch that a proposal of this node has got chosen at a ballot.
+/// Adopts an epoch that was chosen at a ballot of this node's proposal.
 #[derive(Message)]
 #[rtype(result = "Result<(), RequestError>")]
 pub struct FollowChosen(pub LayoutState, pub Ballot);

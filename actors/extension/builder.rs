@@ -122,7 +122,7 @@ where
     }
 
     /// Declares a message that the actor sends to other nodes and another extension handles. A node
-    /// without that extension does not start, since all nodes are alike.
+    /// without that extension does not start, since all nodes run the same extensions.
     pub fn asks<M: Message>(mut self) -> Self {
         self.asked.push(declaration::<M>(self.name, Reach::Nodes));
         self

@@ -72,7 +72,7 @@ impl Data {
         .await
     }
 
-    /// Writes a key. The context is that of the values to replace, or empty.
+    /// Writes a key. The context is that of the values to replace, or empty for a blind write.
     pub async fn put(
         &self,
         bucket: &str,

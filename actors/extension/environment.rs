@@ -16,6 +16,6 @@ pub struct Environment {
     pub store: Arc<dyn ReplicaStore>,
     /// Runs each extension on its own thread.
     pub shards: Arc<dyn Shards>,
-    /// The restart budget of each.
+    /// The restart budget of each extension.
     pub rule: RestartRule,
 }

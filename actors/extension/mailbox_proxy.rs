@@ -33,7 +33,7 @@ impl<A: Actor> Clone for MailboxProxy<A> {
 }
 
 impl<A: Actor<Context = Context<A>>> MailboxProxy<A> {
-    /// Sends a request of so many bytes to the actor. Its slot is held until the handler has ended,
+    /// Sends a request of `bytes` bytes to the actor. Its slot is held until the handler has ended,
     /// even if the sender stops waiting.
     pub(super) async fn request<M>(self, message: M, bytes: usize) -> Result<M::Reply, RequestError>
     where
@@ -74,7 +74,7 @@ impl<A: Actor<Context = Context<A>>> MailboxProxy<A> {
         reply.map_err(|_| self.state.request_lost(incarnation))
     }
 
-    /// Runs something on the extension's thread.
+    /// Runs `work` on the extension's thread.
     pub(super) fn run<F>(&self, work: impl FnOnce() -> F + Send + 'static)
     where
         F: Future<Output = ()> + 'static,

@@ -10,10 +10,9 @@
 //!   start order: shards ─► extensions, in the order given ─► listeners
 //! ```
 //!
-//! The actor runs on its own thread, so that a blocking one delays no other. It is supervised like the
-//! node's actors, with its own restart budget: a panic loses the message in hand, `restarting` has to
-//! rebuild all state that is not in its store, and an extension that fails too often ends alone. Start
-//! with `docs/EXTENDING.md`.
+//! The actor runs on its own thread, so that a blocking one delays no other. It is supervised like the node's actors,
+//! with its own restart budget: a panic loses the message in hand, `restarting` has to rebuild all state that is not in
+//! its store, and an extension that fails too often stops while the node continues. Start with `docs/EXTENDING.md`.
 
 mod answered_in;
 mod builder;

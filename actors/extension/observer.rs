@@ -61,9 +61,9 @@ impl Observer {
             if notices.is_empty() {
                 feed.news.notified().await;
             } else if mailbox.send(Observed(notices)).await.is_err() {
-                // Lost in a panic; the handled part is unknown.
+                // The message was lost in a panic; how much of it was handled is unknown.
                 feed.feed().observer_restarted();
-                // The next must not be sent to an incarnation that is over.
+                // The next message must not go to an incarnation that has ended.
                 yield_now().await;
             }
         }
@@ -85,7 +85,7 @@ impl Observers {
         Self(feeds.into_iter().collect())
     }
 
-    /// Whether there are none: then replicas collect no records for them.
+    /// Whether the node has no observers: replicas then collect no records for them.
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

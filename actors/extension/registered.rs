@@ -84,7 +84,7 @@ impl Registered {
             extension.start(node(store), environment)
         });
         let started: Vec<_> = started.collect();
-        // Until an extension is made, its requests are refused.
+        // Until an extension has started, its requests are refused.
         let _ = tokio::time::timeout(START_TIMEOUT, join_all(started)).await;
     }
 }

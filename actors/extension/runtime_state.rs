@@ -23,7 +23,7 @@ pub(super) struct RuntimeState {
 }
 
 enum Phase {
-    /// Its actor is being made, or restarts.
+    /// The actor is being built, or is restarting.
     Starting,
     Running,
     BackingOff {
@@ -52,7 +52,7 @@ impl RuntimeState {
         })
     }
 
-    /// The error for requests while the actor can't take any.
+    /// The error for requests while the actor is unavailable.
     pub(super) fn refusal(&self) -> Option<RequestError> {
         let name = self.name;
         let cause = match &*self.phase() {
@@ -81,7 +81,7 @@ impl RuntimeState {
         }
     }
 
-    /// Takes a slot for a request of so many bytes, if the quota has one. Dropping it frees it.
+    /// Takes a slot for a request of `bytes` bytes, if the quota allows. Dropping the slot frees it.
     pub(super) fn slot(self: &Arc<Self>, bytes: usize) -> Option<Slot> {
         let taken = self.quota().take(bytes);
         taken.then(|| Slot {
@@ -99,7 +99,7 @@ impl RuntimeState {
     }
 
     /// Records that an incarnation dropped a message without a reply, and returns the error for its
-    /// sender. If the context of that incarnation still runs, a future beside it has panicked: the
+    /// sender. If the context of that incarnation still runs, a future outside the context has panicked: the
     /// incarnation is over.
     pub(super) fn request_lost(&self, incarnation: Incarnation) -> RequestError {
         if incarnation == self.incarnation() {

@@ -105,7 +105,7 @@ impl Inspection {
     async fn inspect(&self) -> ExtensionState {
         match tokio::time::timeout(INSPECT_TIMEOUT, self.shown()).await {
             Ok(Some(State(values))) => ExtensionState::Shown(values.into_iter().collect()),
-            // This request may have made it fail.
+            // This request may have made the actor fail.
             _ => self.runtime.state().unwrap_or(ExtensionState::Silent),
         }
     }

@@ -75,9 +75,9 @@ pub enum ExtensionStoreError {
     /// Changes over the limit of one batch.
     #[error("changes of {len} bytes exceed the limit of {limit}; write them in several batches")]
     ChangesTooLarge {
-        /// The bytes of their keys and values.
+        /// The total size of the keys and values, in bytes.
         len: usize,
-        /// The limit.
+        /// The limit of one batch, in bytes.
         limit: usize,
     },
     /// The store is closed.
@@ -187,7 +187,7 @@ impl Credit {
     }
 }
 
-/// Below the numbers of the ring and the listings.
+/// Below the shard ids of the ring actor and the range reader.
 const FIRST_OF_EXTENSIONS: u16 = u16::MAX - 2;
 
 /// Requests in flight to the store.
@@ -197,8 +197,7 @@ struct InFlight(Mutex<Requests>);
 #[derive(Default)]
 struct Requests {
     last: u64,
-    /// With the credit: it is released when the store has completed the request, even if the caller has
-    /// stopped waiting.
+    /// Each credit is held until the store has completed the request, even if the caller has stopped waiting.
     replies: BTreeMap<Ticket, (Reply, Credit)>,
 }
 

@@ -1,9 +1,9 @@
 //! The supervisor of an extension's actor, on the extension's thread.
 //!
 //! It restarts the actor like the node's own, with a separate budget and a growing backoff after each
-//! failure. After too many failures the extension ends alone.
+//! failure. After too many failures the extension stops while the node continues.
 //!
-//! actix runs the futures that handlers return beside the actor's context, in the current set of tasks.
+//! actix runs the futures that handlers return outside the actor's context, in the current set of tasks.
 //! Each incarnation has its own set, so that all its futures end with it, and waiting senders get an
 //! error.
 
@@ -174,7 +174,7 @@ where
         }
     }
 
-    /// Waits after a failure. Returns false if it was one too many.
+    /// Backs off after a failure. Returns false if the restart budget is spent.
     async fn back_off(&mut self, cause: String) -> bool {
         let (extension, restarts) = (self.state.name, self.restarts.failed(self.clock.now()));
         let (failures, delay) = (self.restarts.recent(), self.restarts.delay());

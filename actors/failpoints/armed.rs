@@ -57,12 +57,11 @@ impl Failpoints {
         failpoint
     }
 
-    /// The names of the actors.
     pub fn actors(&self) -> Vec<&'static str> {
         self.all().iter().map(|(actor, _)| *actor).collect()
     }
 
-    /// Whether the actor with this index has ended for good.
+    /// Whether the actor with this index has ended permanently.
     pub fn has_ended(&self, index: usize) -> bool {
         self.get(index).0.ended.load(Ordering::Relaxed)
     }
@@ -99,7 +98,6 @@ impl Failpoints {
     }
 }
 
-/// The failpoint of one actor.
 #[derive(Clone)]
 pub(crate) struct Failpoint(Arc<State>);
 
@@ -122,7 +120,7 @@ impl Default for State {
 }
 
 impl Failpoint {
-    /// Notes that the actor has ended for good.
+    /// Records that the actor has ended permanently.
     pub(crate) fn end(&self) {
         self.0.ended.store(true, Ordering::Relaxed);
     }

@@ -188,7 +188,7 @@ impl NodeParts {
         }
     }
 
-    /// Measures the clocks once before the node takes writes, and keeps measuring.
+    /// Measures the clocks once before the node accepts writes, and keeps measuring.
     pub async fn start_clock_watch(&self) {
         let max_offset = millis(self.options.config.lww.max_offset_ms);
         let mut watch = ClockWatch {

@@ -7,12 +7,12 @@ use cartwheel::membership::{BootstrapError, StartAs, StartFacts};
 use super::parts::NodeParts;
 use crate::cluster::SaveStoreState;
 
-/// The time between two looks at the layout.
+/// The interval at which the layout is polled.
 const LOOK_PAUSE: Duration = Duration::from_millis(50);
 
 impl NodeParts {
-    /// Decides how the node starts, and marks its store. No actor may run yet: anti-entropy would find that a store
-    /// without other owners lacks nothing.
+    /// Decides how the node starts, and sets its store state. No actor may run yet: anti-entropy would conclude that a
+    /// store without other owners is complete.
     pub fn decide_start(&self) -> Result<StartAs, BootstrapError> {
         let (config, rebuild) = (&self.options.config, &self.services.rebuild);
         let store_state = rebuild.completeness().lock().store_state.clone();
@@ -36,9 +36,9 @@ impl NodeParts {
         Ok(start_as)
     }
 
-    /// Saves the mark before any write or member is taken: a restart would take those for the rest of a lost store.
+    /// Saves the store state before accepting writes or members: a restart would take them for a lost store's remains.
     pub async fn found_cluster(&self) {
-        // A store that fails ends the node.
+        // A store failure shuts the node down.
         if matches!(
             self.buckets.ring_actor.send(SaveStoreState).await,
             Ok(Ok(()))
@@ -48,12 +48,12 @@ impl NodeParts {
         }
     }
 
-    /// Waits for the layout of the cluster: in that of its configuration the node would acknowledge writes alone.
+    /// Waits for the cluster's layout: under its configured layout the node would acknowledge writes alone.
     pub async fn wait_for_layout(&self) {
         if self.is_behind() {
             tracing::warn!(
                 seeds = self.options.config.node.seed.as_str(),
-                "the store is new: waiting for the layout of the cluster from another node, before clients are served. If no other node has joined the cluster, start once with --bootstrap"
+                "the store is new: waiting for the cluster's layout from another node before serving clients. If no other node has joined the cluster, start once with --bootstrap"
             );
         }
         while self.is_behind() {

@@ -1,4 +1,4 @@
-//! The links of a node: who opens them, and the start of their actors.
+//! Sets up the link keeper and the seeds, and starts the link actors.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use crate::cluster::ForceRemoved;
 use crate::runtime::Mailbox;
 
 impl NodeParts {
-    /// The writer of the links, which has opened none yet.
+    /// A link keeper without links yet.
     pub fn link_keeper(&self) -> LinkKeeper {
         let config = &self.options.config;
         let founding = config.peers();
@@ -34,7 +34,7 @@ impl NodeParts {
         }
     }
 
-    /// The nodes that name the members.
+    /// The seeds to ask for the members.
     pub fn seeds(&self) -> Vec<Seed> {
         let config = &self.options.config;
         let seeds = config.seeds().map(|address| Seed {

@@ -42,7 +42,7 @@ pub struct NodeOptions {
     pub bootstrap: Bootstrap,
     /// The number of shards. The caller resolves a configured 0.
     pub shards: u16,
-    /// Bytes of whole records that it keeps in memory, over all shards.
+    /// The capacity of the record cache in bytes, over all shards.
     pub record_cache_bytes: u64,
     /// Actors of other crates, in the order in which they start.
     pub extensions: Vec<Extension>,
@@ -54,11 +54,10 @@ pub struct NodeOptions {
 }
 
 pub struct Node {
-    /// The address of its listener for clients.
+    /// The address of its client listener.
     pub client_address: String,
-    /// The address of its listener for nodes.
+    /// The address of its bridge listener, for other nodes.
     pub bridge_address: String,
-    /// Supervises its actors.
     pub supervision: Arc<Supervision>,
     /// The members that it knows.
     pub members: Members,
@@ -67,7 +66,7 @@ pub struct Node {
 }
 
 impl Node {
-    /// Waits until an operator has let the node leave, it has handed all its records on, and the members know that.
+    /// Waits until the node is decommissioned: it has drained all its records, and the members know that.
     pub async fn has_left(&self) {
         self.decommission.wait().await;
     }

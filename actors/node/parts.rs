@@ -33,7 +33,6 @@ use crate::shard::{CoordinatorActor, PeerStates, ReplicaActor, ShardDispatcher, 
 use crate::supervision::Supervision;
 use crate::wire::ByteBudget;
 
-/// The mailboxes of the actors of a node.
 pub struct Mailboxes {
     pub ring: Mailbox<RingActor>,
     pub ranges: Mailbox<RangeReader>,
@@ -46,14 +45,12 @@ pub struct Mailboxes {
     pub shards: Vec<ShardMailboxes>,
 }
 
-/// The mailboxes of the actors of a shard.
 pub struct ShardMailboxes {
     pub replica: Mailbox<ReplicaActor>,
     pub coordinator: Mailbox<CoordinatorActor>,
 }
 
 impl Mailboxes {
-    /// Empty mailboxes of a node with so many shards.
     pub fn new(shards: u16) -> Self {
         let shard = |_| ShardMailboxes {
             replica: Mailbox::new(),
@@ -73,7 +70,7 @@ impl Mailboxes {
     }
 }
 
-/// Everything of a node that is not an actor.
+/// The parts of a node other than its actors.
 pub struct NodeParts {
     pub options: NodeOptions,
     pub supervision: Arc<Supervision>,
@@ -165,7 +162,6 @@ impl NodeParts {
         })
     }
 
-    /// The environment of the extensions.
     pub fn environment(&self) -> Environment {
         let supervision = &self.options.config.supervision;
         Environment {
@@ -210,7 +206,7 @@ fn members(
     })
 }
 
-/// The members that the node knew when it ended.
+/// The member list saved before the last shutdown.
 fn stored_members(options: &NodeOptions) -> Result<Vec<Member>, StoreError> {
     let (store, key) = (&*options.runtime.store, MemberList::KEY);
     let members = read_metadata(store, key, "list of members", |stored| {

@@ -20,7 +20,6 @@ use crate::runtime::{SharedStats, StoreReader};
 use crate::shard::{PeerStates, ShardDispatcher};
 use crate::supervision::Supervision;
 
-/// The dependencies of the handlers.
 pub struct Routes<'a> {
     pub options: &'a NodeOptions,
     pub mailboxes: &'a Mailboxes,
@@ -37,7 +36,7 @@ pub struct Routes<'a> {
 }
 
 impl Routes<'_> {
-    /// A router with a handler for every message of the table that does not take the hot path.
+    /// A router with a handler for every message kind off the hot path.
     pub fn router(&self) -> Result<Router, MissingHandler> {
         let mut router = Router::default();
         let layouts = self.layouts();

@@ -6,7 +6,6 @@ use cartwheel::store::StoreError;
 use crate::bridge::MissingHandler;
 use crate::extension::ExtensionError;
 
-/// An error of starting a node.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     /// A listener can't be opened.
@@ -15,16 +14,14 @@ pub enum StartError {
         address: String,
         error: std::io::Error,
     },
-    /// A message without a handler.
     #[error(transparent)]
     Handler(#[from] MissingHandler),
-    /// An invalid set of extensions.
     #[error(transparent)]
     Extension(#[from] ExtensionError),
     /// The node may not found a cluster.
     #[error(transparent)]
     Bootstrap(#[from] BootstrapError),
-    /// The node was declared lost.
+    /// The node was force-removed.
     #[error("{0}")]
     ForceRemoved(String),
     /// The store can't be read.

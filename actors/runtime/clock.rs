@@ -4,7 +4,6 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use cartwheel::time::{Moment, WallTime};
 
-/// Both clocks of a node.
 pub trait Clock: Send + Sync {
     fn now(&self) -> Moment;
 

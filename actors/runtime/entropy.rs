@@ -41,7 +41,7 @@ pub struct SeededEntropy {
 }
 
 impl SeededEntropy {
-    /// The source of a seed.
+    /// A source that derives from `seed`.
     pub fn new(seed: u64) -> Self {
         Self {
             seeds: Mutex::new(SmallRng::seed_from_u64(seed)),

@@ -19,7 +19,6 @@ pub struct Mailbox<A: Actor> {
 }
 
 impl<A: Actor<Context = Context<A>>> Mailbox<A> {
-    /// An empty mailbox. Messages wait in it until the actor starts.
     pub fn new() -> Self {
         let (sender, receiver) = channel(SENDER_BOUND);
         let address = Addr::new(sender);
@@ -38,7 +37,7 @@ impl<A: Actor<Context = Context<A>>> Mailbox<A> {
 }
 
 /// Sends a message covered by its sender's credits. A message to an ended actor is lost: its shard has
-/// failed, and the operations behind it end by their deadlines.
+/// failed, and the operations that wait for it time out.
 pub fn post<A, M>(address: &Addr<A>, message: M)
 where
     A: Actor + Handler<M>,
@@ -49,7 +48,7 @@ where
     address.do_send(message);
 }
 
-/// The same for a `Recipient`.
+/// Like `post`, for a `Recipient`.
 pub fn post_to<M>(recipient: &Recipient<M>, message: M)
 where
     M: Message + Send + 'static,

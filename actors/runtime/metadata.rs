@@ -1,4 +1,4 @@
-//! What a node knows of itself, one entry a subject, in the family of node metadata.
+//! A node's own metadata: one entry per subject in the metadata column family.
 
 use std::fmt::Display;
 

@@ -1,5 +1,5 @@
 //! The runtime of a node. Network, clock, entropy, shards and store are parameters, so that the same
-//! actors run on a machine and in a simulation. Mailboxes, snapshots and boards connect the
+//! actors run on a machine and in a simulation. Mailboxes, snapshots and shared stats connect the
 //! actors.
 
 mod clock;
@@ -33,14 +33,10 @@ pub(crate) use store_rebuild::StoreRebuild;
 /// The parameters of a node.
 #[derive(Clone)]
 pub struct Runtime {
-    /// Listening and connecting.
     pub network: Arc<dyn Network>,
     /// Monotonic and wall time.
     pub clock: Arc<dyn Clock>,
-    /// Random numbers.
     pub entropy: Arc<dyn EntropySource>,
-    /// The threads of the shards.
     pub shards: Arc<dyn Shards>,
-    /// The store of the records.
     pub store: Arc<dyn ReplicaStore>,
 }

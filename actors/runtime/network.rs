@@ -10,19 +10,16 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 
 /// The kernel probes an accepted connection after this silence. A node sends only replies there, so it would never
-/// learn that the remote side has closed it during a cut, or has lost power.
+/// learn that the remote side has closed it during a network partition, or has lost power.
 const KEEPALIVE_AFTER: Duration = Duration::from_secs(60);
 
 pub trait Stream: AsyncRead + AsyncWrite + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Unpin> Stream for T {}
 
-/// A network: it listens and connects.
 pub trait Network: Send + Sync {
-    /// Listens on an address.
     fn listen(&self, address: String) -> LocalBoxFuture<'static, io::Result<Box<dyn Listener>>>;
 
-    /// Connects to an address.
     fn connect(&self, address: String) -> LocalBoxFuture<'static, io::Result<Box<dyn Stream>>>;
 }
 

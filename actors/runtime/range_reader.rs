@@ -1,7 +1,7 @@
 //! The actor that reads ranges of this node's store.
 //!
 //! It reads one range at a time, so that one reader is free for the shards, unless they load their trees.
-//! Client requests go before background jobs. Its restart fails queued requests.
+//! Client requests have priority over background jobs. Its restart fails queued requests.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -14,10 +14,9 @@ use tokio::sync::oneshot;
 
 use super::{Completions, Sink};
 
-/// The number under which the store knows this actor: no shard has it.
+/// This actor's id in the store; no shard has this number.
 const READER_SHARD: ShardId = ShardId(u16::MAX - 1);
 
-/// Reads ranges of the store.
 pub struct RangeReader {
     node: NodeId,
     store: Arc<dyn ReplicaStore>,
@@ -33,7 +32,6 @@ struct Waiting {
 }
 
 impl RangeReader {
-    /// Reads this node's store.
     pub fn new(node: NodeId, store: Arc<dyn ReplicaStore>) -> Self {
         Self {
             node,

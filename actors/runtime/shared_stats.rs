@@ -2,22 +2,21 @@
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// A value under a lock that nobody holds for longer than a copy takes, so that readers never wait for an
-/// actor. A change allocates nothing, unlike that of a [`Snapshot`](super::Snapshot).
+/// A value whose lock is held only as long as a copy takes, so that readers never wait for an actor. Unlike a
+/// [`Snapshot`](super::Snapshot), it is updated without an allocation.
 #[derive(Debug, Default)]
 pub struct Locked<T>(Mutex<T>);
 
 impl<T> Locked<T> {
-    /// A lock with a first value.
     pub fn new(value: T) -> Self {
         Self(Mutex::new(value))
     }
 
-    /// The value, to be read or changed at once.
+    /// Locks the value. Release the guard at once.
     pub fn lock(&self) -> MutexGuard<'_, T> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// Statistics, which decide nothing.
+/// Stats: for reporting only, never for decisions.
 pub type SharedStats<T> = Locked<T>;

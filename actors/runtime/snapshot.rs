@@ -9,7 +9,6 @@ use arc_swap::{ArcSwap, Guard};
 pub struct Snapshot<T>(Arc<ArcSwap<T>>);
 
 impl<T> Snapshot<T> {
-    /// A snapshot with a first value.
     pub fn new(value: T) -> Self {
         Self(Arc::new(ArcSwap::from_pointee(value)))
     }

@@ -1,4 +1,4 @@
-//! The state of a rebuild, shared by all who reply for the store or learn of its peers.
+//! The rebuild state, shared by everything that replies for the store or learns of the peers' stores.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,11 +16,11 @@ use cartwheel::transfer::{Completeness, SliceState, StoreState};
 
 use super::{Locked, Runtime, Snapshot, read_metadata};
 
-/// The time between two comparisons while the store is new: reads wait, or it needs its mark before the others go
-/// down.
+/// The interval between exchanges during a rebuild. It is short: reads are waiting, or the store must become complete
+/// before the other owners go down.
 const REBUILD_PAUSE: Duration = Duration::from_millis(100);
 
-/// The same while only owners are missing that were never up.
+/// The interval while the only missing owners have never been up.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 
 /// Whether the store may lack acknowledged writes.
@@ -29,14 +29,14 @@ pub struct StoreRebuild {
     ring: Snapshot<Ring>,
 
     completeness: Arc<Locked<Completeness>>,
-    /// A copy for the shards, which need no lock once the store is complete. It changes under that lock.
+    /// A copy for the shards, which need no lock once the store is complete. It changes only under the lock.
     is_rebuilding: AtomicBool,
     /// Whether the store had a record at the start, or one was queued since.
     has_records: AtomicBool,
 }
 
 impl StoreRebuild {
-    /// Reads the mark of a node's store, and notes the start of this incarnation.
+    /// Reads the store state, and records the start of this incarnation.
     pub fn open(
         node: NodeId,
         (id, incarnation): (StoreId, IncarnationId),
@@ -44,7 +44,7 @@ impl StoreRebuild {
         runtime: &Runtime,
     ) -> Result<Self, StoreError> {
         let (store, key) = (&*runtime.store, StoreState::KEY);
-        let store_state = read_metadata(store, key, "mark of the store", StoreState::parse)?;
+        let store_state = read_metadata(store, key, "store state", StoreState::parse)?;
         let store_state = store_state.unwrap_or_default();
         let completeness = Completeness::new(node, store_state.started(id, incarnation));
         // A damaged first table must not keep the node from starting.
@@ -60,51 +60,50 @@ impl StoreRebuild {
         })
     }
 
-    /// Whether the store is new or was rolled back, and nothing says yet that it is complete.
+    /// Whether the store was empty or rolled back, and is not yet known to be complete.
     pub fn is_rebuilding(&self) -> bool {
         self.is_rebuilding.load(Ordering::Relaxed)
     }
 
-    /// The state with the mark of the store, for those who read the mark.
+    /// Shared access to the store state.
     pub fn completeness(&self) -> Arc<Locked<Completeness>> {
         Arc::clone(&self.completeness)
     }
 
-    /// The age of the store at the next comparison. The mark has to be saved before a peer hears of it.
+    /// The store's age for the next exchange. The store state must be saved before a peer learns this age.
     pub fn next_age(&self) -> Option<StoreAge> {
         self.completeness.lock().store_state.compare()
     }
 
-    /// Whether the store surely had writes that it lacks.
+    /// Whether the store is known to have lost writes.
     pub fn has_lost(&self) -> bool {
         self.completeness.lock().store_state.has_lost
     }
 
-    /// Notes the age of a peer's store. Returns whether it is news.
+    /// Records the age of a peer's store. Returns whether the stored age changed.
     pub fn hear_age(&self, peer: NodeId, age: StoreAge) -> bool {
         self.completeness.lock().store_state.hear(peer, age)
     }
 
-    /// The last age that was heard of a peer's store.
+    /// The last known age of a peer's store.
     pub fn remembered(&self, peer: NodeId) -> Option<StoreAge> {
         self.completeness.lock().store_state.of(peer)
     }
 
-    /// Takes the age that a peer remembers of this node's store, which is rebuilt if it lacks what it had then.
+    /// Checks the age that a peer remembers of this store, and starts a rebuild if the store was rolled back.
     pub fn check_age(&self, peer: NodeId, remembered: Option<StoreAge>) {
         let trusts = failpoints::is_planted(PlantedBug::TrustTheRestored);
         let Some(remembered) = remembered.filter(|_| !trusts) else {
             return;
         };
         if self.change(|store| store.check(remembered)) {
-            let message =
-                "the store is new or an old copy: it gets what it lacks from other owners";
+            let message = "the store is new or an old copy: rebuilding it from the other owners";
             let StoreAge { store, start, .. } = remembered;
             tracing::warn!(%peer, remembered_store = %store, remembered_start = start, "{message}");
         }
     }
 
-    /// Notes that a record is queued, before a peer gets it: the store is not empty any more.
+    /// Records that the store is no longer empty. Called when a record is queued, before a peer gets the record.
     pub fn note_queued(&self) {
         // The shards share the flag, so they write it only once.
         if !self.has_records.load(Ordering::Relaxed)
@@ -131,7 +130,7 @@ impl StoreRebuild {
         self.completeness.lock().progress.heard(peer, state);
     }
 
-    /// Notes the members that are lost for good: a rebuild does not wait for them.
+    /// Records the force-removed members: a rebuild does not wait for them.
     pub fn note_removed(&self, list: &MemberList) {
         if failpoints::is_planted(PlantedBug::WaitForTheRemoved) {
             return;
@@ -157,7 +156,7 @@ impl StoreRebuild {
         self.completeness.lock().state_of(ring, slice)
     }
 
-    /// The slices of the node in this state.
+    /// The number of this node's slices in this state.
     pub fn count(&self, state: SliceState) -> usize {
         if !self.is_rebuilding() {
             return 0;
@@ -177,7 +176,7 @@ impl StoreRebuild {
         })
     }
 
-    /// The longest time until the next comparison; `None` if the store is not new.
+    /// The longest delay until the next exchange; `None` unless the store is rebuilding.
     pub fn pause(&self) -> Option<Duration> {
         let waits = self.count(SliceState::First) > 0 && self.count(SliceState::Missing) == 0;
         let pause = match waits {
@@ -187,26 +186,26 @@ impl StoreRebuild {
         self.is_rebuilding().then_some(pause)
     }
 
-    /// Whether the store needs its mark.
+    /// Whether the rebuild is finished, and the store state is due to be set to complete.
     pub fn is_due(&self) -> bool {
         let states = [SliceState::Missing, SliceState::First];
         self.is_rebuilding() && states.into_iter().all(|state| self.count(state) == 0)
     }
 
-    /// Marks the store as complete, which counts once the mark is saved. Returns false if it is not due: a handshake on
-    /// another thread may begin the rebuild again at any time.
+    /// Sets the store state to complete, effective once it is saved. Returns false if that is not due: a handshake on
+    /// another thread may restart the rebuild at any time.
     pub fn complete(&self) -> bool {
         self.change(|store| store.complete(&self.ring.current()))
     }
 
-    /// Marks the store as that of a new cluster, which lacks nothing. That counts once the mark is saved.
+    /// Sets the store state to complete for a newly founded cluster, effective once it is saved.
     pub fn found_cluster(&self) {
         self.change(|store| {
             (store.store_state.is_complete, store.store_state.has_lost) = (true, false)
         });
     }
 
-    /// Marks the store as having lost writes, although no peer has said so yet.
+    /// Records that the store has lost writes, although no peer has reported that yet.
     pub fn lose(&self) {
         self.change(|store| {
             store.store_state.lose();
@@ -214,7 +213,7 @@ impl StoreRebuild {
         });
     }
 
-    /// Notes that the mark is saved.
+    /// Ends the rebuild, after the store state was saved.
     pub fn end(&self) {
         self.change(Completeness::end);
     }

@@ -17,7 +17,7 @@ use super::refusals::refuse;
 use super::services::Services;
 use crate::runtime::{Arriving, Listener, Shards, Stream};
 
-/// The delay after a failed accept, most likely for want of file descriptors.
+/// The delay after a failed accept, most likely due to exhausted file descriptors.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// Sweeps for idle connections per idle timeout.
@@ -27,7 +27,6 @@ const SWEEPS_PER_TIMEOUT: u32 = 10;
 /// never hold up the accept loop.
 const REFUSALS_MAX: usize = CONNECTIONS_CLOSING_MAX / 2;
 
-/// Accepts the connections of one listener.
 pub struct Acceptor {
     services: Arc<Services>,
     shards: Arc<dyn Shards>,
@@ -168,7 +167,7 @@ impl Acceptor {
         });
     }
 
-    /// Serves a connection on the next shard in turn.
+    /// Serves a connection on the next shard, round-robin.
     fn on_shard(
         &self,
         turn: u64,

@@ -13,11 +13,11 @@ struct Counted {
 }
 
 /// Bodies up to this length are decoded before their items are counted: they hold some ten
-/// thousand at most.
+/// thousand items at most.
 const COUNTED_FROM: usize = 128 * 1024;
 
 /// Counts the items of a long batch before they are decoded: an item takes five bytes of a frame and
-/// some hundred in memory.
+/// hundreds in memory.
 fn check_items(frame: &Frame) -> Result<(), RequestError> {
     if frame.body.len() <= COUNTED_FROM {
         return Ok(());

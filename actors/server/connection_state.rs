@@ -37,7 +37,6 @@ impl ConnectionState {
         let _ = self.peer_kind.set(PeerKind::Node);
     }
 
-    /// Records activity.
     pub fn active(&self, now: Moment) {
         self.active.store(now.as_micros(), Ordering::Relaxed);
     }

@@ -108,7 +108,7 @@ async fn shake_hands(
             Err(error) => Handshake::Refused(reader, refusal(error)),
             Ok(()) => {
                 services.rebuild.heard(peer, state);
-                // Before it replies to any read of this peer.
+                // Before this node replies to any read of this peer.
                 services.rebuild.check_age(peer, remembered);
                 Handshake::Peer(reader, (peer, incarnation), welcome(Some(peer)))
             }

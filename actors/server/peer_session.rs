@@ -41,7 +41,7 @@ pub async fn serve_peer(
         .link(peer)
         .and_then(|link| link.incarnation());
     if at_address.is_some_and(|other| other != incarnation) {
-        // It passed the handshake while its address was silent, but another process replies there now.
+        // The peer passed the handshake while its address was unresponsive, but another process replies there now.
         return;
     }
     let session = PeerSession {
@@ -72,7 +72,7 @@ struct PeerSession {
     services: Arc<Services>,
     peer: NodeId,
     outbox: Arc<Outbox>,
-    /// Credits for calls in flight, beside the batches.
+    /// Credits for calls in flight; batches are counted separately.
     calls: Arc<Semaphore>,
     /// Credits for calls to extensions.
     extension_calls: Arc<Semaphore>,
@@ -87,7 +87,7 @@ impl PeerSession {
             ring.layout(),
             self.services.members.current().list(),
         ) {
-            // It hears why when it connects again.
+            // The peer learns the reason when it reconnects.
             self.outbox.close();
             return frames.clear();
         }
@@ -109,7 +109,7 @@ impl PeerSession {
         let Some(ReplicaPut { view, items, sent }) = self.decoded::<ReplicaPut>(frame) else {
             return;
         };
-        // A node that knows another phase of a change sends records to other owners: they are taken, and handed on.
+        // A peer in another phase of a layout change uses other owners. Its records are accepted, and handed off later.
         let is_late = view != ring.layout().view();
         let (age, mut failed) = (self.services.check_age(sent), Vec::new());
         for item in items {
@@ -118,7 +118,7 @@ impl PeerSession {
                 Ok(target) => {
                     let synced = target.bucket.durability.is_synced() || item.synced;
                     let action = Action::of_put(item.record, item.repair);
-                    // Its hint brings the record to the owners that this node knows. An owner keeps it without one.
+                    // A non-owner stores a hint, which takes the record to the owners in this node's layout.
                     let other = target.owners().first().copied();
                     let stands_in_for = item.stands_in_for.or(other);
                     let command = Command {
@@ -149,7 +149,7 @@ impl PeerSession {
         let (is_late, mut failed) = (view != ring.layout().view(), Vec::new());
         for item in items {
             match self.target(ring, &item.address, is_late || item.fallback) {
-                // It may own the key in the layout that the peer knows.
+                // This node may own the key in the peer's layout.
                 Ok(target)
                     if is_late && !self.owns(&target) && self.services.rebuild.is_rebuilding() =>
                 {

@@ -21,15 +21,14 @@ use crate::runtime::{StoreRebuild, post};
 use crate::shard::ShardDispatcher;
 use crate::wire::ByteBudget;
 
-/// The services behind a node's listeners.
+/// The services shared by a node's listeners.
 pub struct Services {
     /// Cluster, node and store, for handshakes.
     pub identity: PeerIdentity,
-    /// The time of the cluster.
     pub cluster_clock: ClusterClock,
-    /// Whether the store is new, and may lack acknowledged writes.
+    /// Whether the store is rebuilding, and may lack acknowledged writes.
     pub rebuild: Arc<StoreRebuild>,
-    /// The longest time that a record may be on its way.
+    /// The longest time that a record may be in flight.
     pub record_life: Duration,
     /// The shards: coordinators and replicas.
     pub shards: Arc<ShardDispatcher>,
@@ -41,7 +40,6 @@ pub struct Services {
     pub layout_sync: Addr<LayoutSyncActor>,
     /// The members that this node knows.
     pub members: Members,
-    /// The links to the peers.
     pub peers: Peers,
     /// The connections of the peers to this node.
     pub peer_connections: Arc<PeerConnections>,
@@ -79,7 +77,7 @@ impl Services {
         }
     }
 
-    /// Fetches the buckets of a peer that seems to know one unknown here.
+    /// Fetches the buckets of a peer that seems to know a bucket that this node does not.
     pub fn sync_buckets(&self, peer: NodeId) {
         post(&self.layout_sync, SyncBuckets(peer));
     }

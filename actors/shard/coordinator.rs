@@ -31,13 +31,12 @@ use crate::failpoints::{Step, step};
 use crate::runtime::{Clock, SharedStats, Snapshot, post};
 use crate::wire::{ForwardedReplies, ReplyTo};
 
-/// The sweeps without any operation after which they become rare: their wake-ups are half of an idle node's CPU time.
+/// After this many idle sweeps the interval grows: their wake-ups are half of an idle node's CPU time.
 const IDLE_SWEEPS: u32 = 100;
 
-/// The time between two sweeps then. It is the longest that can be configured, which the failure detector bears.
+/// The sweep interval while idle: the longest configurable interval, which the failure detector tolerates.
 const IDLE_SWEEP: Duration = Duration::from_millis(50);
 
-/// The dependencies of a coordinator.
 #[derive(Clone)]
 pub struct CoordinatorParts {
     pub node: NodeId,
@@ -49,9 +48,9 @@ pub struct CoordinatorParts {
     pub cluster_clock: ClusterClock,
     /// The heartbeats of the peers.
     pub gossip: Snapshot<Gossip>,
-    /// Shows the state of the peers.
+    /// Publishes the state of the peers.
     pub peer_states: Arc<PeerStates>,
-    /// Shows the figures of the shard.
+    /// Publishes the stats of the shard.
     pub stats: Arc<SharedStats<ShardStats>>,
     pub secret: ContextSecret,
     pub options: CoordinatorOptions,
@@ -79,7 +78,6 @@ pub struct CoordinatorActor {
 }
 
 impl CoordinatorActor {
-    /// A coordinator without operations.
     pub fn new(parts: CoordinatorParts) -> Self {
         Self {
             machine: machine(&parts),
@@ -95,7 +93,7 @@ impl CoordinatorActor {
         }
     }
 
-    /// Judges the peers, ends operations past their deadline, and hedges slow reads.
+    /// Runs the failure detector, times out operations past their deadline, and hedges slow reads.
     fn sweep(&mut self, context: &mut Context<Self>) {
         let now = self.parts.clock.now();
         *self.machine.gossip_mut() = Some(self.parts.gossip.current());
@@ -122,7 +120,7 @@ impl CoordinatorActor {
         }
     }
 
-    /// Sweeps as configured from the first operation on.
+    /// Returns to the configured sweep interval at the first operation.
     fn end_idleness(&mut self, context: &mut Context<Self>) {
         if self.machine.operations() > 0 && std::mem::take(&mut self.idle_sweeps) >= IDLE_SWEEPS {
             self.sweep_every(self.parts.sweep, context);
@@ -165,7 +163,7 @@ impl CoordinatorActor {
                     reply_to.reply(match outcome {
                         Ok(bytes) => Ok(ClientReply::Encoded(encode(&bytes))),
                         Err(error) => {
-                            tracing::debug!(%error, "a missed record was not delivered");
+                            tracing::debug!(%error, "hinted handoff of a record failed");
                             Err(RequestError::NotStored { node })
                         }
                     });
@@ -214,7 +212,7 @@ fn machine(parts: &CoordinatorParts) -> Coordinator<ReplyTo> {
         parts.secret.clone(),
         parts.options,
     );
-    // After a restart no event repeats which links are up.
+    // After a restart, no event reports the links that are already up.
     let links = parts.links.current();
     let up = links.values().filter(|link| link.is_up());
     up.for_each(|link| machine.on_peer_up(link.peer()));
@@ -321,7 +319,7 @@ impl Handler<LocalReplies> for CoordinatorActor {
 
     fn handle(&mut self, LocalReplies(replies): LocalReplies, context: &mut Self::Context) {
         let now = self.parts.clock.now();
-        // At least as new as that of the replica when it took the commands.
+        // At least as new as the ring with which the replica executed the commands.
         self.parts.ring.update(self.machine.ring_mut());
         for (operation, reply) in replies {
             step(Step::CoordinatorReplies);

@@ -26,7 +26,7 @@ use crate::wire::ReplyTo;
 pub struct ShardDispatcher {
     pub node: NodeId,
     pub ring: Snapshot<Ring>,
-    /// Holds requests for buckets that this node has not heard of.
+    /// Holds requests for buckets that this node does not know.
     pub unknown: UnknownBuckets,
     pub clock: Arc<dyn Clock>,
     /// The default timeout of a request.
@@ -35,13 +35,12 @@ pub struct ShardDispatcher {
     pub coordinators: Vec<Addr<CoordinatorActor>>,
     /// The replicas, by shard.
     pub replicas: Vec<Addr<ReplicaActor>>,
-    /// What these actors show, by shard.
+    /// The stats, by shard.
     pub stats: Vec<Arc<SharedStats<ShardStats>>>,
     pub replica_states: Vec<Arc<ReplicaState>>,
 }
 
 impl ShardDispatcher {
-    /// The number of shards.
     pub fn shards(&self) -> u16 {
         u16::try_from(self.replicas.len()).unwrap_or(u16::MAX)
     }
@@ -92,7 +91,6 @@ impl ShardDispatcher {
         );
     }
 
-    /// An empty burst of requests.
     pub fn requests(&self) -> RequestBatch<'_> {
         RequestBatch {
             dispatcher: self,
@@ -102,7 +100,6 @@ impl ShardDispatcher {
         }
     }
 
-    /// An empty burst of commands.
     pub fn commands(&self) -> CommandBatch<'_> {
         CommandBatch {
             dispatcher: self,
@@ -116,7 +113,7 @@ pub struct RequestBatch<'a> {
     dispatcher: &'a ShardDispatcher,
     ring: Guard<Arc<Ring>>,
     by_shard: Vec<Vec<ClientRequest<ReplyTo>>>,
-    /// Those for buckets that this node has not heard of.
+    /// Requests for buckets that this node does not know.
     unknown: Vec<ClientRequest<ReplyTo>>,
 }
 

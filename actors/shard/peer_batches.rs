@@ -45,7 +45,7 @@ impl PeerBatches {
         self.items == 0
     }
 
-    /// Sends everything at this time of the cluster. Returns the peers whose link is down.
+    /// Sends all batches, stamped with the cluster time `now`. Returns the peers whose link is down.
     pub fn send(&mut self, view: View, now: WallTime, links: &ShardLinks) -> Vec<NodeId> {
         self.items = 0;
         let mut unsent = Vec::new();

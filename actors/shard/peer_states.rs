@@ -1,16 +1,16 @@
-//! The peers as this node sees them, and their lines in the log.
+//! The peers' states as this node sees them, and the logging of their changes.
 
 use std::sync::{Mutex, PoisonError};
 
 use cartwheel::failure::{Health, Overview};
 use cartwheel::node::{NodeId, ShardId};
 
-/// Collects what the failure detectors of all shards report.
+/// Collects the reports of the failure detectors of all shards.
 #[derive(Debug, Default)]
 pub struct PeerStates(Mutex<Overview>);
 
 impl PeerStates {
-    /// Takes a new state, and logs it if it is news for the node.
+    /// Records a shard's view of a peer, and logs it if the node's overall view has changed.
     pub fn report(&self, shard: ShardId, peer: NodeId, health: Health) {
         let mut overview = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let news = overview.take(shard, peer, health);

@@ -34,7 +34,7 @@ use crate::failpoints::{Step, step};
 use crate::runtime::{Completions, Runtime, SharedStats, Sink, Snapshot, StoreRebuild, post};
 use crate::wire::Outbox;
 
-/// The advice for a store whose clocks are damaged: every start would end there.
+/// The advice for a store whose slice clocks are damaged: every start would fail on them.
 const WITHOUT_CLOCKS: &str = "If the other nodes are intact, start with an empty directory";
 
 /// The sender of a command, which gets the reply.
@@ -44,32 +44,29 @@ pub enum Requester {
     Coordinator,
     /// A coordinator of another node, over this connection.
     Peer(Arc<Outbox>),
-    /// Anti-entropy, which has as many slots in this channel as commands in flight, and numbers them.
+    /// Anti-entropy, with the number of the command. The channel has a slot for each command in flight.
     AntiEntropy(mpsc::Sender<(usize, Result<(), ReplicaError>)>, usize),
 }
 
-/// The dependencies of a replica.
 #[derive(Clone)]
 pub struct ReplicaParts {
     pub node: NodeId,
     pub shard: ShardId,
-    /// The number of shards.
     pub shards: u16,
     pub secret: ContextSecret,
     /// The capacity of the record cache in bytes.
     pub cache_bytes: usize,
     /// The ring, for the view that replies carry.
     pub ring: Snapshot<Ring>,
-    /// The room for more hints.
+    /// The quota for further hints.
     pub hint_quota: Snapshot<HintQuota>,
-    /// What every owner has processed, and no fallback has.
+    /// GC watermark per slice: tombstones at or below it can be purged.
     pub gc_watermark: Snapshot<SliceClocks>,
-    /// Whether the store is new, and may lack acknowledged writes.
+    /// Whether the store is rebuilding, and may lack acknowledged writes.
     pub rebuild: Arc<StoreRebuild>,
-    /// Shows the figures of the shard.
+    /// Publishes the stats of the shard.
     pub stats: Arc<SharedStats<ShardStats>>,
     pub state: Arc<ReplicaState>,
-    /// Clock, entropy and store.
     pub runtime: Runtime,
     pub coordinator: Addr<CoordinatorActor>,
     /// The observers of accepted records.
@@ -87,14 +84,13 @@ pub struct ReplicaActor {
     flushing: bool,
     /// Whether a continuation of large reads is scheduled.
     resuming: bool,
-    /// Set until the replica has its trees: commands wait for them.
+    /// Set until the Merkle trees are loaded: commands wait for them.
     pub(super) startup: Option<ReplicaStartup>,
-    /// Open connections that have sent commands. A restart closes them: replies to some will not come.
+    /// Open connections that have sent commands. A restart closes them, since it loses some of their replies.
     peers: Vec<Weak<Outbox>>,
 }
 
 impl ReplicaActor {
-    /// A replica without records in memory.
     pub fn new(parts: ReplicaParts) -> Self {
         let mut entropy = parts.runtime.entropy.fork();
         let partition_bits = parts.ring.read().layout().partition_bits();
@@ -139,7 +135,7 @@ impl ReplicaActor {
             if let Action::Delivered(delivery) = &mut command.action
                 && delivery.on_fallback
             {
-                // It may have become an owner since the delivery began.
+                // This node may have become an owner since the delivery began.
                 let placement = self.parts.ring.read().placement(command.key.slice());
                 delivery.on_fallback = !placement.owners().contains(&self.parts.node);
             }
@@ -153,7 +149,7 @@ impl ReplicaActor {
         }
     }
 
-    /// Takes the time, the room for the hints of a burst, and the floor of its slices.
+    /// Refreshes the time, the disk usage, the hint quota and the GC watermark for a burst.
     fn update(&mut self) {
         let now = self.parts.runtime.clock.wall();
         let disk = self.parts.runtime.store.disk_usage();
@@ -167,7 +163,7 @@ impl ReplicaActor {
         self.parts.gc_watermark.update(self.machine.floor_mut());
     }
 
-    /// Takes a completion while the replica starts.
+    /// Handles a completion during the replica's startup.
     fn open(&mut self, completion: Completion) {
         let trees = self.startup.as_mut();
         let trees = trees.and_then(|startup| startup.complete(completion));
@@ -186,7 +182,7 @@ impl ReplicaActor {
         }
     }
 
-    /// Reads the stored clocks: some hundred entries, once.
+    /// Reads the stored slice clocks: a few hundred entries, once.
     fn clocks(&self) -> Result<Clocks, String> {
         let (from, until) = ClockKey::RANGE;
         let store = &self.parts.runtime.store;
@@ -232,7 +228,7 @@ impl ReplicaActor {
     fn flush(&mut self) {
         self.flushing = false;
         self.machine.flush(&mut self.effects);
-        // Before the batches: whoever reads what replaces a lost record reads the new origin as well.
+        // Before the batches: a reader that sees the replacement of a lost record must also see the new origin.
         self.report();
         let mut replies = ReplicaReplies::default();
         let (shard, mut accepted) = (self.parts.shard, Vec::new());
@@ -262,7 +258,7 @@ impl ReplicaActor {
         step(Step::ReplicaEffects);
         // Before the replies: a write with a reply is already queued for the observers.
         self.parts.observers.offer(&accepted);
-        // Also before the replies: whoever repairs the record reads the others after one of these.
+        // Also before the replies, which may start a repair: by then, writes in flight must not count the lost record.
         if !lost.is_empty() {
             post(&self.parts.coordinator, RecordsLost(lost));
         }
@@ -281,7 +277,7 @@ impl ReplicaActor {
         self.parts.stats.lock().report_replica(&self.machine);
     }
 
-    /// Continues large reads behind newly arrived commands. The coordinator and the sessions run on the
+    /// Continues large reads after newly arrived commands. The coordinator and the sessions run on the
     /// same thread: a notification would be handled before any of them runs.
     fn resume_soon(&mut self, context: &mut Context<Self>) {
         if self.machine.has_postponed() && !self.resuming {

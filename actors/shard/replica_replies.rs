@@ -42,7 +42,7 @@ impl ReplicaReplies {
             Requester::Peer(outbox) => outbox,
             Requester::AntiEntropy(outcomes, number) => {
                 if let ReplicaReply::Stored(outcome) = reply {
-                    // It may have stopped waiting.
+                    // Anti-entropy may have stopped waiting.
                     let _ = outcomes.try_send((number, outcome));
                 }
                 return;
@@ -54,7 +54,7 @@ impl ReplicaReplies {
             ReplicaReply::Stored(Err(error)) => peer.failed.push((operation, error)),
             ReplicaReply::Outranked(stamp) => peer.outranked.push((operation, stamp)),
             ReplicaReply::Got(reply) => peer.got(operation, reply),
-            // For the coordinator of the shard alone.
+            // Only the shard's own coordinator gets these replies.
             ReplicaReply::Prepared(_)
             | ReplicaReply::Refused(_)
             | ReplicaReply::GotWithLeaf(..)

@@ -1,4 +1,4 @@
-//! The slices of a replica, for anti-entropy: their trees, clocks and marks.
+//! The slices of a replica, for anti-entropy: Merkle trees, slice clocks and dirty slices.
 
 use std::sync::Arc;
 
@@ -14,8 +14,7 @@ use cartwheel::version::Origin;
 use super::dispatcher::ShardDispatcher;
 use super::replica::ReplicaActor;
 
-/// Reads the sums of nodes of the replica's trees, in order; nothing for one that is unknown. There is no
-/// reply while the replica starts.
+/// Reads the hashes of tree nodes, in order; `None` for an unknown hash. There is no reply while the replica starts.
 #[derive(Message)]
 #[rtype(result = "Option<Vec<Option<u64>>>")]
 pub struct ReadSums(pub Vec<TreeNode>);
@@ -32,16 +31,16 @@ impl Handler<ReadSums> for ReplicaActor {
     }
 }
 
-/// Reads the sums and clocks of slices. There is no reply while the replica starts.
+/// Reads the root hashes and clocks of slices. There is no reply while the replica starts.
 #[derive(Message)]
 #[rtype(result = "Option<SlicesRead>")]
 pub struct ReadSlices(pub Vec<SliceId>);
 
-/// Slices at one instant.
+/// A consistent snapshot of slices.
 pub struct SlicesRead {
-    /// The origin of the shard's next dot: another one may have lost a record since.
+    /// The origin of the shard's next dot. If the origin changes later, the shard may have lost a record.
     pub origin: Origin,
-    /// Each slice with its sum and clock.
+    /// Each slice with its root hash and clock.
     pub slices: Vec<(SliceId, Option<Sum>, SliceClock)>,
 }
 
@@ -65,7 +64,7 @@ impl Handler<ReadSlices> for ReplicaActor {
 }
 
 impl ShardDispatcher {
-    /// Reads the sums and clocks of slices, shard by shard.
+    /// Reads the root hashes and clocks of slices, shard by shard.
     pub async fn read_slices(&self, slices: &[SliceId]) -> Result<Vec<SlicesRead>, RequestError> {
         let (node, mut all) = (self.node, Vec::new());
         for (shard, replica) in (0..).map(ShardId).zip(&self.replicas) {
@@ -78,11 +77,11 @@ impl ShardDispatcher {
     }
 }
 
-/// Joins the clocks that a peer had, now that all its records of these slices are merged.
+/// Joins a peer's slice clocks, after all its records of these slices were merged.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct JoinClocks {
-    /// The shard's origin before the first of them was merged.
+    /// The shard's origin before the first of these records was merged.
     pub origin: Origin,
     pub clocks: Vec<(SliceId, Arc<SliceClock>)>,
 }
@@ -93,7 +92,7 @@ impl Handler<JoinClocks> for ReplicaActor {
     fn handle(&mut self, joined: JoinClocks, context: &mut Context<Self>) {
         if self.startup.is_none() {
             let JoinClocks { origin, mut clocks } = joined;
-            // Its records may have been handed on since the comparison began.
+            // Cleanup may have drained a slice since the exchange began.
             let ring = self.parts.ring.current();
             clocks.retain(|(slice, _)| ring.placement(*slice).owners().contains(&self.parts.node));
             self.machine.join_clocks(origin, &clocks, &mut self.effects);
@@ -102,7 +101,7 @@ impl Handler<JoinClocks> for ReplicaActor {
     }
 }
 
-/// Removes the marks of slices that their owner has compared since.
+/// Clears dirty slices that their owner has since repaired.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct RemoveDirtySlices(pub Vec<DirtySlice>);

@@ -1,5 +1,5 @@
-//! What safety rules of anti-entropy need to know of a replica. Unlike the stats, it must be published before each batch
-//! goes to the store.
+//! The replica state on which the safety of anti-entropy depends. Unlike the stats, it must be published before each
+//! batch goes to the store.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 

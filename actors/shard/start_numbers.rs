@@ -4,7 +4,6 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use cartwheel::failpoints::{self, PlantedBug};
 
-/// Counts the starts of a node's coordinators.
 #[derive(Debug, Default)]
 pub struct StartNumbers(AtomicU32);
 

@@ -6,20 +6,19 @@ use cartwheel::store::{Completion, Range, Ticket};
 
 use super::replica::Requester;
 
-/// A start in progress.
 pub struct ReplicaStartup {
     pub is_restart: bool,
-    /// The batch behind those of earlier incarnations; nothing once it is written.
+    /// The barrier batch, queued after the batches of earlier incarnations; `None` once it is written.
     pub drained: Option<Ticket>,
     pub leaves: LeafLoad,
     /// The load in flight.
     pub loading: Option<Ticket>,
-    /// The commands that have arrived since.
+    /// The commands that arrived during the startup.
     pub waiting: Vec<Command<Requester>>,
 }
 
 impl ReplicaStartup {
-    /// Takes a completion. Returns the trees once they are loaded.
+    /// Handles a completion. Returns the Merkle trees once they are loaded.
     pub fn complete(&mut self, completion: Completion) -> Option<Forest> {
         match completion {
             Completion::Committed { ticket } if Some(ticket) == self.drained => {
@@ -30,7 +29,7 @@ impl ReplicaStartup {
                 self.loading = None;
                 self.leaves.loaded(read)
             }
-            // Of an earlier incarnation.
+            // A completion for an earlier incarnation.
             _ => None,
         }
     }

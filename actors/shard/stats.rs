@@ -1,4 +1,4 @@
-//! The figures of one shard. Its actors report them, so that no reader waits for an actor with data.
+//! The stats of one shard. Its actors publish them, so that no reader waits for an actor on the data path.
 
 use cartwheel::coordination::Coordinator;
 use cartwheel::counters::{CoordinatorCounters, ReplicaCounters};
@@ -7,19 +7,16 @@ use cartwheel::replica::Replica;
 use cartwheel::time::Moment;
 use cartwheel::version::Origin;
 
-/// What the actors of a shard have reported last: the coordinator at each sweep, the replica at the end of
-/// each burst.
+/// The latest stats of a shard: the coordinator reports at each sweep, the replica at the end of each burst.
 #[derive(Clone, Debug, Default)]
 pub struct ShardStats {
     /// The time of the coordinator's report.
     pub reported: Moment,
-    /// What the coordinator has counted.
     pub coordinator: CoordinatorCounters,
     /// Operations in flight.
     pub operations: usize,
     /// Requests in flight to each peer.
     pub in_flight: Vec<(NodeId, u32)>,
-    /// What the replica has counted.
     pub replica: ReplicaCounters,
     /// Records that wait for the committer.
     pub unwritten: usize,
@@ -28,7 +25,7 @@ pub struct ShardStats {
 }
 
 impl ShardStats {
-    /// Takes the figures of the coordinator.
+    /// Copies the stats of the coordinator.
     pub fn report_coordinator<C>(&mut self, machine: &Coordinator<C>, now: Moment) {
         self.reported = now;
         self.coordinator = machine.counters();
@@ -39,7 +36,7 @@ impl ShardStats {
             .extend(peers.map(|(peer, credits)| (peer, credits.in_flight())));
     }
 
-    /// Takes the figures of the replica.
+    /// Copies the stats of the replica.
     pub fn report_replica<A: Clone>(&mut self, machine: &Replica<A>) {
         self.replica = machine.counters();
         self.unwritten = machine.unwritten();

@@ -1,6 +1,6 @@
-//! Requests for buckets that this node has not heard of. They wait until the others were asked.
+//! Requests for buckets that this node does not know. They wait until the peers were asked.
 //!
-//! They are outside the limits of the coordinators, and have their own: any client can send names that nobody knows.
+//! They have their own limit, apart from those of the coordinators: any client can send unknown bucket names.
 
 use std::sync::Arc;
 
@@ -17,10 +17,10 @@ use crate::cluster::KnownBuckets;
 use crate::runtime::{Clock, post};
 use crate::wire::ReplyTo;
 
-/// Holds such requests, and then hands them to their shards.
+/// Holds requests for unknown buckets, then dispatches them to their shards.
 #[derive(Clone)]
 pub struct UnknownBuckets {
-    /// The buckets, and a way to ask the others.
+    /// Looks up buckets, locally and at the peers.
     pub buckets: KnownBuckets,
     clock: Arc<dyn Clock>,
     /// One permit for each byte.
@@ -28,7 +28,6 @@ pub struct UnknownBuckets {
 }
 
 impl UnknownBuckets {
-    /// No requests yet.
     pub fn new(buckets: KnownBuckets, clock: Arc<dyn Clock>) -> Self {
         let free = Arc::new(Semaphore::new(UNKNOWN_BUCKET_BYTES_MAX));
         Self {
@@ -38,7 +37,7 @@ impl UnknownBuckets {
         }
     }
 
-    /// Hands a request to its shard once the others were asked for its bucket.
+    /// Dispatches a request to its shard once the peers were asked for its bucket.
     pub fn send_later(
         &self,
         coordinators: &[Addr<CoordinatorActor>],
@@ -60,7 +59,7 @@ impl UnknownBuckets {
         });
     }
 
-    /// The ring after the others were asked, within the deadline of the request.
+    /// The ring after the peers were asked, within the deadline of the request.
     async fn ask(&self, request: &ClientRequest<ReplyTo>) -> Result<Arc<Ring>, RequestError> {
         let wait = request.deadline.since(self.clock.now());
         let asked = tokio::time::timeout(wait, self.buckets.ring_of(request.key_request.bucket()));
@@ -76,7 +75,7 @@ fn send(coordinators: &[Addr<CoordinatorActor>], ring: &Ring, request: ClientReq
         key_request.key(),
         shards.unwrap_or(u16::MAX),
     );
-    // Any shard refuses one for a bucket that does not exist.
+    // Any shard can refuse a request for a bucket that does not exist.
     let coordinator = &coordinators[shard.unwrap_or(ShardId(0)).index()];
     post(coordinator, Requests(vec![request]));
 }

@@ -55,7 +55,6 @@ impl Supervision {
         self.restarts.lock().values().sum()
     }
 
-    /// Restarts by the name of the actor.
     pub(crate) fn restarts_by_actor(&self) -> BTreeMap<&'static str, u64> {
         self.restarts.lock().clone()
     }
@@ -64,13 +63,11 @@ impl Supervision {
         *self.restarts.lock().entry(actor).or_default() += 1;
     }
 
-    /// The failpoints of all actors.
     #[cfg(feature = "failpoints")]
     pub fn failpoints(&self) -> &Failpoints {
         &self.failpoints
     }
 
-    /// The failpoint of an actor that is started.
     pub(crate) fn failpoint(&self, actor: &'static str) -> Failpoint {
         self.failpoints.add(actor)
     }
@@ -83,7 +80,7 @@ impl Supervision {
         self.start_while(name, mailbox, actor, || true);
     }
 
-    /// The same for an actor that may end for good once it is not needed any more.
+    /// Like `start`, for an actor that may end permanently once it is no longer needed.
     pub fn start_while<A>(
         self: &Arc<Self>,
         name: &'static str,
@@ -142,7 +139,7 @@ impl<A: Actor<Context = Context<A>> + Supervised> Future for Supervisor<A> {
             let actor = &mut self.actor;
             match catch_unwind(AssertUnwindSafe(|| actor.restart())) {
                 Ok(true) => {}
-                // An actor that can't restart is no better than one that fails too often.
+                // A failed restart is treated like a spent restart budget.
                 Ok(false) => {
                     let reachable = self.address.connected();
                     tracing::error!(actor = self.name, reachable, "actor did not restart");

@@ -88,7 +88,7 @@ impl Slots {
             Err(error) => error.values_len(),
         };
         let (len, limit) = (self.bytes + bytes, CLIENT_FRAME_LEN_MAX);
-        // The reply to a batch of writes is sent even to a full client, so the values are dropped here.
+        // The reply to a batch of writes is sent even under backpressure, so the values are dropped here.
         let full = outcome.is_err() && self.reply_to.as_ref().is_some_and(ReplyTo::is_full);
         if bytes > 0 && (full || self.bytes > 0 && len > limit as usize) {
             let (len, limit) = (len as u64, u64::from(limit));

@@ -1,4 +1,4 @@
-//! Reads frames from a connection and joins chunked ones.
+//! Reads frames from a connection and reassembles chunked frames.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use crate::wire::byte_budget::{ByteBudget, Part};
 /// Bytes per read: a burst of small frames, or some chunks.
 const READ_LEN: usize = 64 * 1024;
 
-/// The most frames per call: behind a large frame the buffer may hold megabytes of small ones, and the
+/// The most frames per call: after a large frame the buffer may hold megabytes of small ones, and the
 /// caller checks its credits only between two calls.
 const FRAMES_AT_ONCE_MAX: usize = SESSION_REQUESTS_MAX as usize;
 
@@ -26,7 +26,6 @@ const FRAMES_AT_ONCE_MAX: usize = SESSION_REQUESTS_MAX as usize;
 /// per kilobyte.
 const BYTES_AT_ONCE_MAX: usize = 4 * READ_LEN;
 
-/// Reads frames from one connection.
 #[derive(Debug)]
 pub struct FrameReader<R> {
     source: R,
@@ -80,11 +79,7 @@ pub enum ReadError {
     #[error(
         "the frame of call {call} is dropped: too many bytes of unfinished requests on this node"
     )]
-    OverBudget {
-        /// The kind of the frame.
-        kind: Kind,
-        call: u64,
-    },
+    OverBudget { kind: Kind, call: u64 },
     /// Chunks over the limits.
     #[error(
         "too many chunks: {streams} streams (limit {CHUNK_STREAMS_MAX}), {bytes} bytes (limit {bytes_max})"
@@ -97,12 +92,9 @@ pub enum ReadError {
         /// The limit of their bytes.
         bytes_max: usize,
     },
-    /// Joined chunks that are no frame.
+    /// Reassembled chunks that do not form a frame.
     #[error("joined chunks of {bytes} bytes are not a frame")]
-    Joined {
-        /// Their bytes.
-        bytes: usize,
-    },
+    Joined { bytes: usize },
 }
 
 impl<R: AsyncRead + Unpin> FrameReader<R> {

@@ -22,7 +22,7 @@ pub const CHUNK_KIND: Kind = Kind(0);
 /// Outgoing frames of one connection, and the requests in flight on it.
 #[derive(Debug)]
 pub struct Outbox {
-    /// The most bytes of chunked frames that the remote side joins. `None`: frames stay whole.
+    /// The most bytes of chunked frames that the remote side reassembles. `None`: frames stay whole.
     joined_max: Option<usize>,
     /// For clients: the connection's part in the budget for unread replies.
     part: Option<Part>,
@@ -53,7 +53,6 @@ struct Cut {
     rest: Bytes,
 }
 
-/// The connection is closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the connection is closed")]
 pub struct Closed;
@@ -83,7 +82,6 @@ impl Outbox {
         }
     }
 
-    /// Queues a frame.
     pub fn push(&self, frame: &Frame) -> Result<(), Closed> {
         let mut queue = self.queue();
         if queue.closed {
@@ -132,8 +130,8 @@ impl Outbox {
             self.unwritten.fetch_add(HEADER_LEN, Ordering::Relaxed);
             chunk(cut.stream, piece, cut.rest.is_empty()).encode(&mut queue.frames);
             if !cut.rest.is_empty() {
-                // Back in front of the frames that have not begun: never interleave more than the
-                // receiver joins.
+                // Requeue ahead of the frames that have not begun: never interleave more frames than the receiver can
+                // reassemble.
                 queue.cut.push_front(cut);
                 let begun = self.begun(&queue);
                 queue.cut.make_contiguous()[..begun].rotate_left(1);
@@ -192,17 +190,16 @@ impl Outbox {
         self.answered.notify_one();
     }
 
-    /// Whether the outbox is closed.
     pub fn is_closed(&self) -> bool {
         self.queue().closed
     }
 
-    /// Sets the epoch that replies to a client name.
+    /// Sets the epoch that replies to a client carry.
     pub fn set_epoch(&self, epoch: u64) {
         self.epoch.store(epoch, Ordering::Relaxed);
     }
 
-    /// The epoch that replies to a client name.
+    /// The epoch that replies to a client carry.
     pub fn epoch(&self) -> u64 {
         self.epoch.load(Ordering::Relaxed)
     }

@@ -96,7 +96,6 @@ impl ReplyTo {
         matches!(&self.target, Some(Destination::Client { outbox, .. }) if outbox.is_full())
     }
 
-    /// Sends the reply.
     pub fn reply(mut self, outcome: Result<ClientReply, RequestError>) {
         if let Some(target) = self.target.take() {
             target.reply(outcome);
@@ -169,7 +168,7 @@ fn encoded(outcome: Result<ClientReply, RequestError>) -> Result<Bytes, RequestE
     outcome.map(ClientReply::into_bytes)
 }
 
-/// Replaces a large reply by `Overloaded` while the receiver, client or node, has too much unread.
+/// Replaces a large reply by `Overloaded` while the receiver, client or node, has too many unread bytes.
 /// An acknowledged write is never replaced, however long its reply: `Overloaded` says that nothing
 /// was started.
 fn unless_full(

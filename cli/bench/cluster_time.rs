@@ -11,7 +11,7 @@ pub struct Nodes {
     clients: Vec<Option<Client>>,
 }
 
-/// Status of each node, or none without a reply.
+/// Status of each node; `None` for a node that did not reply.
 pub struct NodesStatus {
     answers: Vec<Option<StatusDescription>>,
 }
@@ -29,12 +29,10 @@ impl Nodes {
         Ok(Self { clients })
     }
 
-    /// The number of members.
     pub fn count(&self) -> usize {
         self.clients.len()
     }
 
-    /// Requests the status of all nodes.
     pub async fn status(&self) -> NodesStatus {
         let asked = self.clients.iter().map(async |client| match client {
             Some(client) => client.status().await.ok(),

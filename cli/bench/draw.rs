@@ -23,7 +23,6 @@ impl Draw {
         Self { count, skew }
     }
 
-    /// Draws a number.
     #[expect(
         clippy::cast_possible_truncation,
         clippy::cast_sign_loss,

@@ -20,16 +20,14 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// The maximum of each interval in the log is in milliseconds, as most readers expect.
 const NANOS_PER_MS: f64 = 1_000_000.0;
 
-/// Where the intervals of a run are reported.
 pub struct Intervals {
-    /// Without a buffer: a run that is interrupted keeps its intervals.
+    /// Unbuffered, so that an interrupted run keeps its intervals.
     log: Option<File>,
-    /// Whether somebody watches.
+    /// Whether each interval is also printed.
     prints: bool,
 }
 
 impl Intervals {
-    /// Creates the log, if one is wanted.
     pub fn new(log: Option<&Path>, prints: bool) -> Result<Self, Failure> {
         let create = |path: &Path| {
             File::create(path).map_err(|cause| Failure::File {
@@ -50,7 +48,7 @@ impl Intervals {
         };
         let mut serializer = V2DeflateSerializer::new();
         let start = SystemTime::now();
-        // With one of the two times alone, readers guess what the times of the intervals count from.
+        // Log readers need both the start time and the base time, or they guess the origin of the timestamps.
         let mut writer = IntervalLogWriterBuilder::new()
             .with_start_time(start)
             .with_base_time(start)

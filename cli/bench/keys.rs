@@ -1,36 +1,35 @@
 //! Keys of a run: each worker writes its own share and reads all keys.
 //!
-//! Only one worker writes a key, with the context of the last write, so that the benchmark measures
-//! replaced values and not growing siblings. Names begin with the number of the run, so that it never
-//! reads values of an earlier one, unless it is told to.
+//! Each key has one writer, which passes the context of its last write, so the benchmark measures overwrites and not
+//! growing siblings. Key names begin with the run's number, so a run reads no values of an earlier run unless `--names`
+//! is given.
 
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
 
 use super::draw::Draw;
 
-/// All keys of a run.
 #[derive(Clone)]
 pub struct KeySpace {
     prefix: String,
-    /// Distinguishes the keys that this run adds from those of others with the same prefix.
+    /// Distinguishes the keys that this run inserts from those of other runs with the same prefix.
     run: u32,
     count: u64,
     theta: Option<f64>,
     draw: Draw,
 }
 
-/// The keys that one worker writes: those with its own number modulo the number of workers.
+/// The keys that one worker writes: key number modulo the number of workers equals the worker's number.
 pub struct OwnKeys {
     first: u64,
     step: u64,
-    /// The keys at the start of the run.
+    /// Number of keys at the start of the run.
     count: u64,
     next: u64,
-    /// New keys of this run.
+    /// Number of keys inserted by this run.
     added: u64,
     draw: Draw,
-    /// Whether writes draw their keys, instead of taking them in turn.
+    /// Whether writes pick random keys instead of going round-robin.
     is_skewed: bool,
 }
 
@@ -47,12 +46,10 @@ impl KeySpace {
         }
     }
 
-    /// The common prefix of all names.
     pub fn prefix(&self) -> &str {
         &self.prefix
     }
 
-    /// The name of a key.
     pub fn name(&self, number: u64) -> String {
         let Self { prefix, run, .. } = self;
         match number < self.count {
@@ -61,7 +58,7 @@ impl KeySpace {
         }
     }
 
-    /// The random source of a worker. Runs with the same names must not read the same keys: these would be cached.
+    /// The random source of a worker. Runs with the same names must read different keys, or they would hit the cache.
     pub fn random(&self, worker: u64) -> SmallRng {
         SmallRng::seed_from_u64(u64::from(self.run) << 32 ^ worker)
     }
@@ -91,19 +88,18 @@ impl OwnKeys {
         self.first
     }
 
-    /// The number of keys.
     pub fn count(&self) -> u64 {
         self.count
     }
 
-    /// The next key in turn: its index in the share and its number among all keys.
+    /// The next key, round-robin: its index in the share and its number among all keys.
     pub fn next(&mut self) -> (usize, u64) {
         let place = self.next;
         self.next = (self.next + 1) % self.count;
         self.at(place)
     }
 
-    /// The next key to write: in turn, or drawn if keys are skewed.
+    /// The next key to write: round-robin, or random if keys are skewed.
     pub fn write_next(&mut self, random: &mut SmallRng) -> (usize, u64) {
         match self.is_skewed {
             false => self.next(),
@@ -116,17 +112,17 @@ impl OwnKeys {
         self.at(self.count + self.added - 1).1
     }
 
-    /// The number of the next new key, which comes after all others.
+    /// The number of the next key to insert, which is above all others.
     pub fn fresh(&self) -> u64 {
         self.at(self.count + self.added).1
     }
 
-    /// Adds that key, after it was written.
+    /// Adds the [`fresh`](Self::fresh) key, after it was written.
     pub fn add(&mut self) {
         self.added += 1;
     }
 
-    /// One of the keys that were written last: with a skew, the newer the more often.
+    /// A recently inserted key. With a skew, newer keys are picked more often.
     pub fn latest(&self, random: &mut SmallRng) -> u64 {
         self.at(self.count + self.added - 1 - self.draw.next(random))
             .1

@@ -1,4 +1,4 @@
-//! Latencies with three digits each, in constant memory.
+//! Latency histogram with three significant digits, in constant memory.
 
 use std::time::Duration;
 
@@ -10,7 +10,6 @@ const NANOS_MAX: u64 = 120_000_000_000;
 /// Significant digits of each latency.
 const DIGITS: u8 = 3;
 
-/// Latencies of operations.
 #[derive(Clone)]
 pub struct Latencies {
     nanos: Histogram<u64>,
@@ -25,19 +24,17 @@ impl Default for Latencies {
 }
 
 impl Latencies {
-    /// Adds one, cut to two minutes.
+    /// Records a latency, capped at two minutes.
     pub fn record(&mut self, latency: Duration) {
         let nanos = u64::try_from(latency.as_nanos()).unwrap_or(u64::MAX);
         self.nanos.saturating_record(nanos.max(1));
     }
 
-    /// Adds those of another.
     pub fn add(&mut self, other: &Self) {
-        // It fails only with other bounds.
+        // Fails only for histograms with different bounds.
         let _ = self.nanos.add(&other.nanos);
     }
 
-    /// The number of operations.
     pub fn count(&self) -> u64 {
         self.nanos.len()
     }
@@ -49,12 +46,10 @@ impl Latencies {
         to_ms(self.nanos.value_at_quantile(quantile))
     }
 
-    /// The longest latency, in milliseconds.
     pub fn max_ms(&self) -> f64 {
         to_ms(self.nanos.max())
     }
 
-    /// The latencies in nanoseconds.
     pub fn nanos(&self) -> &Histogram<u64> {
         &self.nanos
     }

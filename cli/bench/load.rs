@@ -6,15 +6,15 @@ use futures::stream::{self, StreamExt, TryStreamExt};
 use super::keys::{KeySpace, OwnKeys};
 use super::workload::Workload;
 
-/// Writes a worker's share of the keys, or finds those of an earlier run. Returns their contexts in the same order,
-/// or none if no write needs them.
+/// Writes a worker's share of the keys, or reads the keys of an earlier run. Returns their contexts in key order, or no
+/// contexts if the workload overwrites nothing.
 pub async fn load(
     bucket: &Bucket,
     space: &KeySpace,
     mut own: OwnKeys,
     workload: &Workload,
 ) -> Result<Vec<Context>, Error> {
-    // A load ends with the last key.
+    // The last key is loaded last: if it exists, all keys do.
     let is_loaded = match workload.names {
         None => false,
         Some(_) => !bucket.get(space.name(own.last())).await?.is_absent(),

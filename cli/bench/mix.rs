@@ -12,7 +12,7 @@ const YCSB_THETA: f64 = 0.99;
 /// Kind of operations of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum WorkloadKind {
-    /// Write each key in turn, with the context of its last write
+    /// Write the keys round-robin, each with the context of its last write
     Put,
     /// Read random keys, all written before the measurement
     Get,
@@ -27,17 +27,16 @@ pub enum Ycsb {
     A,
     /// 95 % reads, 5 % updates
     B,
-    /// Reads alone
+    /// Reads only
     C,
     /// 95 % reads of the latest keys, 5 % inserts
     D,
     /// 95 % listings of up to 100 keys with their values, 5 % inserts
     E,
-    /// Half reads, half reads with an update of what they returned
+    /// Half reads, half read-modify-writes
     F,
 }
 
-/// One operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Operation {
     Get,
@@ -45,7 +44,7 @@ pub enum Operation {
     Put,
     /// Writes a new key.
     Insert,
-    /// Reads a key and replaces what it returned.
+    /// Read-modify-write.
     Modify,
     /// Lists some keys and reads them.
     Scan,
@@ -77,7 +76,6 @@ impl Operation {
 }
 
 impl Mix {
-    /// Draws the next operation.
     pub fn operation(&self, random: &mut SmallRng) -> Operation {
         let mut rest: u32 = random.random_range(0..100);
         for (operation, share) in self.shares {
@@ -89,7 +87,7 @@ impl Mix {
         self.shares[0].0
     }
 
-    /// Whether any operation is one of these.
+    /// Whether the mix includes any of the wanted operations.
     pub fn has(&self, wanted: &[Operation]) -> bool {
         self.shares
             .iter()

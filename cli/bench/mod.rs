@@ -5,8 +5,7 @@
 //!   schedule (closed loop, or a rate) ─► workers = connections × depth ─► recorder ─► report
 //! ```
 //!
-//! The client runs on one thread: its CPU time is missing for nodes on the same machine, so it is
-//! measured and reported.
+//! The client runs on one thread. It takes CPU time from nodes on the same machine, so that time is reported.
 
 mod cluster_time;
 mod draw;

@@ -10,13 +10,12 @@ use super::mix::Operation;
 #[derive(Default)]
 pub struct Recorder {
     by_operation: BTreeMap<Operation, Latencies>,
-    /// Those since the last interval ended.
+    /// Latencies since the last interval ended.
     interval: Latencies,
     errors: BTreeMap<String, u64>,
 }
 
 impl Recorder {
-    /// Records a successful operation.
     pub fn succeeded(&mut self, operation: Operation, latency: Duration) {
         self.interval.record(latency);
         self.by_operation
@@ -52,17 +51,14 @@ impl Recorder {
         all
     }
 
-    /// The latencies by operation.
     pub fn by_operation(&self) -> &BTreeMap<Operation, Latencies> {
         &self.by_operation
     }
 
-    /// The number of failed operations.
     pub fn errors(&self) -> u64 {
         self.errors.values().sum()
     }
 
-    /// The number of failed operations by kind.
     pub fn errors_by_kind(&self) -> &BTreeMap<String, u64> {
         &self.errors
     }

@@ -70,7 +70,6 @@ pub struct Measured {
 }
 
 impl Report {
-    /// Builds the report of a run.
     pub fn new(
         workload: &Workload,
         policy: &Policy,
@@ -115,7 +114,6 @@ impl Report {
         }
     }
 
-    /// The report as text for people.
     pub fn as_text(&self) -> String {
         let mut table = output::table(&["figure", "value"]);
         table.add_row([

@@ -1,4 +1,4 @@
-//! Run of a benchmark: connections, the load phase, and the workers side by side.
+//! Run of a benchmark: connections, the load phase, and the concurrent workers.
 
 use std::cell::RefCell;
 use std::time::Duration;
@@ -27,7 +27,6 @@ use crate::usage_error::UsageError;
 /// Default bucket of the benchmark, separate from those with real data.
 pub const OWN_BUCKET: &str = "cartwheel-bench";
 
-/// Runs a workload against a cluster.
 pub async fn run(
     target: &Target,
     workload: &Workload,
@@ -81,7 +80,7 @@ async fn bucket(client: &Client, workload: &Workload) -> Result<Policy, Failure>
     }
 }
 
-/// Else each put would be refused, and the run would measure refusals.
+/// Rejects values over the bucket's limit: the run would only measure refusals.
 fn check_values(workload: &Workload, policy: &Policy) -> Result<(), UsageError> {
     let (len, limit) = (workload.values.len(), policy.value_len_max);
     match u32::try_from(len).is_ok_and(|len| len <= limit) {
@@ -116,7 +115,7 @@ async fn workers(
     Ok(workers.collect())
 }
 
-/// Connects to one endpoint, by turns; the others are used if it fails. A direct one connects to all nodes.
+/// Connects to one endpoint, round-robin; the others are for failover. A direct client connects to all nodes.
 async fn connection(target: &Target, number: u32, direct: bool) -> Result<Client, Failure> {
     let mut endpoints = target.endpoints.clone();
     let count = endpoints.len().max(1);
@@ -159,7 +158,7 @@ async fn measure(
         .into_iter()
         .map(|worker| worker.work(workload, &schedule, &recorder));
     let reports = intervals.report(&schedule, &recorder);
-    // With a budget for one task, some of thousands of workers would wait for seconds.
+    // With tokio's budget per task, some of thousands of workers would wait for seconds.
     let (_, reported) = tokio::task::unconstrained(join(join_all(loops), reports)).await;
     reported?;
     let elapsed = schedule.elapsed();

@@ -13,11 +13,10 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::Semaphore;
 
-/// Minimum interval between releases of due operations: with a shorter one, wakeups would cost more
-/// than the operations. On average an operation starts half of it late.
+/// Minimum interval between releases of due operations: with a shorter one, wakeups would cost more than the
+/// operations. On average an operation starts half an interval late.
 const PACE: Duration = Duration::from_micros(100);
 
-/// Schedule of one run.
 pub struct Schedule {
     start: Instant,
     end: Instant,
@@ -32,7 +31,6 @@ struct Rate {
 }
 
 impl Schedule {
-    /// Starts a run now.
     pub fn starting_now(length: Duration, per_second: Option<f64>) -> Self {
         let start = Instant::now();
         let rate = |per_second| Rate {
@@ -47,12 +45,11 @@ impl Schedule {
         }
     }
 
-    /// The time since the start of the run.
     pub fn elapsed(&self) -> Duration {
         self.start.elapsed()
     }
 
-    /// The time until the end of the run, or none after it.
+    /// The time until the end of the run; `None` once the run is over.
     pub fn rest(&self) -> Option<Duration> {
         let rest = self.end.checked_duration_since(Instant::now());
         rest.filter(|rest| !rest.is_zero())

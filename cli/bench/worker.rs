@@ -18,7 +18,6 @@ use super::workload::Workload;
 /// The longest scan, as in YCSB.
 const SCAN_KEYS_MAX: u32 = 100;
 
-/// Worker with one operation in flight.
 pub struct Worker {
     pub bucket: Bucket,
     space: KeySpace,
@@ -133,7 +132,7 @@ impl Worker {
     }
 }
 
-/// Refuses an object without a value of this run's length.
+/// Fails unless the object has a value of this run's length.
 fn check(read: Result<Object, Error>, workload: &Workload) -> Result<Object, String> {
     let object = read.map_err(|error| kind_of(&error))?;
     match object.values.first() {
@@ -151,7 +150,6 @@ fn kind_of(error: &Error) -> String {
     }
 }
 
-/// The name of a variant.
 fn name_of(variant: &impl Debug) -> String {
     let text = format!("{variant:?}");
     let end = text.find(|letter: char| !letter.is_alphanumeric());

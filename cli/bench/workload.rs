@@ -19,7 +19,7 @@ pub struct Workload {
     pub mix: Mix,
     pub bucket: String,
     pub keys: u64,
-    /// The beginning of the keys' names, if those of an earlier run are to be used again.
+    /// Key prefix, if the keys of an earlier run are to be reused.
     pub names: Option<String>,
     pub connections: u32,
     /// Operations in flight on one connection.
@@ -42,7 +42,7 @@ pub struct Values {
 }
 
 impl Workload {
-    /// Whether all keys must exist before the run: for reads, for writes out of turn, and if they may exist already.
+    /// Whether all keys must exist before the run: for reads, for skewed writes, and if keys may be reused.
     pub fn loads_first(&self) -> bool {
         let reads = [Operation::Get, Operation::Modify, Operation::Scan];
         self.mix.has(&reads) || self.zipf.is_some() || self.names.is_some()
@@ -53,7 +53,7 @@ impl Workload {
         self.mix.has(&[Operation::Put])
     }
 
-    /// The beginning of the keys' names; without a name that of no other run.
+    /// The key prefix: `names`, or else one that is unique to this run.
     pub fn prefix(&self) -> String {
         let named = self.names.as_ref().map(|name| format!("{name}-"));
         named.unwrap_or_else(|| format!("bench-{:08x}-", rand::random::<u32>()))
@@ -76,7 +76,6 @@ impl Values {
     /// Number of different values.
     const VARIETY: usize = 64 * 1024;
 
-    /// Values of this length.
     pub fn new(len: usize) -> Self {
         let mut block = vec![0; len + Self::VARIETY];
         SmallRng::seed_from_u64(0).fill_bytes(&mut block);
@@ -89,7 +88,6 @@ impl Values {
         self.block.slice(from..from + self.len)
     }
 
-    /// The length of each value.
     pub fn len(&self) -> usize {
         self.len
     }

@@ -24,22 +24,22 @@ const DEPTH_MAX: i64 = 1024;
 const THETA_MIN: f64 = 0.01;
 const THETA_MAX: f64 = 10.0;
 
-/// Measure a running cluster
+/// Benchmark a running cluster
 ///
 /// By default the loop is closed: each of connections × depth workers sends its next request after the
 /// reply to the last one. With --rate the loop is open: operations are due at fixed times, and latency
 /// counts from the due time; operations that were due but never started are errors. Errors are counted
 /// by kind and do not change the exit code.
 ///
-/// The keys are not deleted afterwards. They are in the bucket `cartwheel-bench` unless --bucket names
-/// another; if missing, it is created with the default policy, for which a majority of the members must be up.
+/// The keys are not deleted afterwards. They are in the bucket `cartwheel-bench` unless --bucket names another. If
+/// `cartwheel-bench` is missing, it is created with the default policy, which needs a majority of the members.
 #[derive(Debug, Args)]
 pub struct Bench {
     /// Kind of operations
     #[arg(long, value_enum, default_value_t = WorkloadKind::Mixed)]
     workload: WorkloadKind,
-    /// A core workload of YCSB in place of --workload, with keys as skewed as there. Unlike there, each key has
-    /// one writer, and listings go on where the last one ended
+    /// Run a YCSB core workload instead of --workload, with YCSB's key skew. Unlike in YCSB, each key has one writer,
+    /// and each scan continues where the last one ended
     #[arg(long, value_name = "WORKLOAD", value_enum, conflicts_with = "workload")]
     ycsb: Option<Ycsb>,
     /// Length of the values, in bytes
@@ -50,8 +50,8 @@ pub struct Bench {
     #[arg(long, value_name = "NUMBER", default_value_t = 100_000,
           value_parser = whole_number::between::<u64>(1, 10_000_000_000))]
     keys: u64,
-    /// The keys are named NAME-0000000000 and so on, and those of an earlier run with this name are used again. If their
-    /// values have another length than --value-size, reads of them count as errors of the kind OtherLength
+    /// Name the keys NAME-0000000000 and so on, and reuse the keys of an earlier run with this name. Reads of values
+    /// whose length is not --value-size count as errors of the kind OtherLength
     #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     names: Option<String>,
     /// Number of connections
@@ -74,14 +74,14 @@ pub struct Bench {
     /// each worker ranks its own keys, and all keys are written before the measurement
     #[arg(long, value_name = "THETA", value_parser = theta)]
     zipf: Option<f64>,
-    /// Send each request to an owner of its key, so that no node passes it on. Each connection is then one to every
-    /// node
+    /// Send each request straight to an owner of its key (token-aware routing). Each of --connections then connects to
+    /// every node
     #[arg(long)]
     direct: bool,
-    /// File for the latencies of each second, as a log of HdrHistogram, which its tools can plot
+    /// Write the latencies of each second to this file as an HdrHistogram log, for plotting
     #[arg(long, value_name = "PATH")]
     histogram_log: Option<PathBuf>,
-    /// Bucket; the default one is created if missing, any other must exist
+    /// Bucket; the default bucket is created if missing, any other must exist
     #[arg(long, value_name = "NAME", default_value = bench::OWN_BUCKET)]
     bucket: String,
 }

@@ -15,7 +15,7 @@ use crate::output::{self, Format};
 use crate::policy::{default_policy, differences, policy};
 use crate::whole_number;
 
-/// Create a bucket, or list all buckets with their policies
+/// Create or list buckets, each with its replication factor and consistency level
 #[derive(Debug, Args)]
 pub struct Bucket {
     #[command(subcommand)]
@@ -35,13 +35,15 @@ enum Action {
 struct Create {
     /// Name: up to 64 letters, digits, `-`, `_` or `.`
     name: String,
-    /// Number of owners of each record: at most 3 or the number of members, whichever is more; can't be changed later
+    /// Replication factor: owners of each key, at most 3 or the number of members, whichever is more; can't be changed
+    /// later
     #[arg(long, value_name = "NUMBER", value_parser = whole_number::between::<u8>(1, i64::from(N_MAX)))]
     n: Option<u8>,
-    /// Owners that must reply to a read: a number, `local` or `each` [default: more than half of n]
+    /// Read consistency level: replicas that must reply, as a number, `local` or `each` [default: more than half of n]
     #[arg(short, long, value_name = "OWNERS")]
     r: Option<QuorumKind>,
-    /// Owners that must acknowledge a write: a number, `local` or `each` [default: more than half of n]
+    /// Write consistency level: replicas that must acknowledge, as a number, `local` or `each` [default: more than half
+    /// of n]
     #[arg(short, long, value_name = "OWNERS")]
     w: Option<QuorumKind>,
     /// Number of replies to a read that must come from owners
@@ -56,10 +58,10 @@ struct Create {
     #[arg(long, value_name = "NUMBER", default_value_t = 0,
           value_parser = whole_number::between::<u8>(0, i64::from(N_MAX)))]
     dw: u8,
-    /// Count owners only, and no nodes that stand in for them
+    /// Strict quorum: count only owners, not fallbacks (no sloppy quorum)
     #[arg(long)]
     strict: bool,
-    /// Handling of concurrent values; can't be changed later
+    /// Conflict resolution for concurrent values; can't be changed later
     #[arg(long, value_enum, default_value_t = Conflict::Siblings)]
     conflict: Conflict,
     /// Durability of an acknowledged write; can't be changed later
@@ -78,9 +80,9 @@ struct Create {
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum Conflict {
-    /// Keep all until a client resolves them
+    /// Keep all values as siblings until a client resolves them
     Siblings,
-    /// Keep the last write; the others are counted and dropped
+    /// Last writer wins; the other values are counted and dropped
     Lww,
     /// Like siblings, but refuse a put without a context to an existing key
     Refuse,
@@ -133,7 +135,7 @@ impl Create {
     }
 }
 
-/// Creates the bucket, or reports how the existing one of that name differs.
+/// Creates the bucket, or reports how an existing bucket of that name differs.
 async fn create_bucket(client: &Client, wanted: Policy) -> Result<Policy, Failure> {
     let error = match client.create_bucket(wanted.clone()).await {
         Ok(created) => return Ok(created),

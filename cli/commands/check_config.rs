@@ -12,7 +12,7 @@ use crate::failure::Failure;
 use crate::node;
 use crate::output::{self, Format};
 
-/// Stands for the reply of a seed, so that all other settings can be checked without one.
+/// Placeholder for a seed's reply, so that all other settings can be checked without a seed.
 const ANY_CLUSTER: &str = r#"[cluster]
 id = "00000000000000000000000000000001"
 members = [{ id = 1, client = "127.0.0.1:1", bridge = "127.0.0.1:2" }]
@@ -21,8 +21,8 @@ members = [{ id = 1, client = "127.0.0.1:1", bridge = "127.0.0.1:2" }]
 /// Check a configuration file; an error names the setting and the rule it breaks
 ///
 /// Environment variables (CARTWHEEL_SECTION__KEY) override the file, as in `serve`.
-/// The exit code is 0 if the configuration is valid, else 2. A new node without cluster.members asks its seed
-/// for them: the exit code is 3 if that fails. Without a seed, only its own settings are checked.
+/// The exit code is 0 if the configuration is valid, else 2. A new node without cluster.members fetches the members
+/// from its seed: the exit code is 3 if that fails. Without a seed, only the node's own settings are checked.
 #[derive(Debug, Args)]
 pub struct CheckConfig {
     /// Configuration file

@@ -25,11 +25,11 @@ use crate::{connection, survey};
 
 pub use progress::settled;
 
-/// Show the members, or change them
+/// Show or change the members: bootstrap, decommission, replace, rebalance
 ///
-/// `join`, `leave`, `replace` and `set` only say which nodes are to have which data. `plan` shows what would move, and
-/// `commit` starts it.
-/// The cluster serves all requests meanwhile.
+/// `join`, `leave`, `replace` and `set` only stage a layout change. `plan` shows which data would move, and `commit`
+/// starts the rebalance. The cluster serves all requests meanwhile. `cartwheel jobs` shows, pauses and throttles the
+/// rebalance.
 #[derive(Debug, Args)]
 pub struct Cluster {
     #[command(subcommand)]
@@ -46,37 +46,41 @@ enum Command {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Show the members and the progress of a change
+    /// Show the members and the progress of a rebalance
     Status,
-    /// Give nodes their share of the data with the next commit
+    /// Bootstrap new nodes: they get their share of the data with the next commit
     Join(Nodes),
-    /// Take all data from nodes with the next commit
+    /// Decommission nodes: they transfer all their data with the next commit
+    #[command(visible_alias = "decommission")]
     Leave(Nodes),
-    /// Give up nodes that are lost for good, with the writes that they alone have
+    /// Force-remove permanently lost nodes; writes that only they have are lost
     ///
-    /// Use it only if a node or its disk never comes back: an acknowledged write that no other node has is gone, such
-    /// as one with w = 1. Nobody waits for the node any more. It leaves with the next commit, and its id can't be used
-    /// again. A node that is up is refused: let it `leave`, so that it hands its data over.
+    /// Use it only if a node or its disk will never come back: an acknowledged write that no other node has, such as
+    /// one with w = 1, is lost. The cluster stops waiting for the node at once and drops it from the layout with the
+    /// next commit. Its id can't be reused. A node that is up is refused: decommission it with `leave`, which transfers
+    /// its data.
+    #[command(visible_alias = "force-remove")]
     Remove(Remove),
-    /// Let a new node take over the partitions of a member with the next commit
+    /// Replace a member: a new node gets its partitions with the next commit
     ///
-    /// The member hands its data over, and must be up. Nothing else moves if both have the same capacity and zone.
+    /// The old member transfers its data, and must be up. No other data moves if both have the same capacity and zone.
     Replace(Replace),
-    /// Change the capacity or the zone of a node with the next commit, whatever its configuration says
+    /// Change a node's capacity or zone with the next commit, overriding its configuration
     #[command(subcommand)]
     Set(Setting),
-    /// Drop all changes since the last commit, except for removed nodes
+    /// Drop all staged changes, except force-removals
     Clear,
-    /// Show the last commits
+    /// Show the last layout changes
     History,
 
-    /// Show the shares of the members before and after a commit
+    /// Preview the rebalance: each member's partitions before and after a commit
     Plan(Force),
-    /// Start to move the data
+    /// Commit the staged changes and start the rebalance
     Commit(Commit),
-    /// Take the open change back: the old owners keep the data, and staged changes are dropped
+    /// Cancel the running rebalance: the old owners keep the data, and staged changes are dropped
     ///
-    /// It needs half of the old members, and none of the new ones. Once the new owners have copied all data, it is too late.
+    /// It needs half of the old members, and none of the new members. It is refused once the new owners have received
+    /// all data.
     Cancel,
 }
 
@@ -91,14 +95,14 @@ struct Nodes {
 struct Remove {
     #[command(flatten)]
     nodes: Nodes,
-    /// Give up the keys of which these nodes have the last copy. Without it such a node is refused
+    /// Accept the loss of keys whose last replica is on these nodes. Without this flag, such a node is refused
     #[arg(long)]
     accept_data_loss: bool,
 }
 
 #[derive(Debug, Args)]
 struct Force {
-    /// Give partitions to nodes that are down, that peers can't connect to, or that lack the disk space
+    /// Assign partitions even to nodes that are down, unreachable for peers, or short of disk space
     #[arg(long)]
     force: bool,
 }
@@ -107,35 +111,35 @@ struct Force {
 struct Commit {
     #[command(flatten)]
     force: Force,
-    /// Wait until the data has moved, and nodes that leave may be stopped
+    /// Wait until the rebalance has finished and decommissioned nodes may be stopped
     #[arg(long)]
     wait: bool,
-    /// Go on without members that are lost for good, where the others are no majority
+    /// Force-remove permanently lost members when the remaining members are not a majority
     ///
-    /// DANGEROUS. All writes that only these members have are gone, acknowledged ones too. Name every member that is
-    /// lost, and make sure that none of them runs: one that is only cut off goes on serving its clients until it hears of
-    /// this, and what it has acknowledged is gone as well. It is refused while one of them replies, and where the others
-    /// are a majority: then `remove` the lost ones instead.
+    /// DANGEROUS. All writes that only these members have are lost, even acknowledged writes. Name every lost member,
+    /// and make sure that none of them is running: a member that is only cut off keeps serving its clients until it
+    /// learns of this commit, and the writes that it acknowledges are lost too. The commit is refused while a named
+    /// member replies. It is also refused if the remaining members are a majority: use `remove` instead.
     #[arg(long, value_name = "NODE", num_args = 1.., value_delimiter = ',', value_parser = node)]
     without: Vec<NodeId>,
 }
 
 #[derive(Debug, Args)]
 struct Replace {
-    /// The member, such as 2 or node-2
+    /// The old member, such as 2 or node-2
     #[arg(value_parser = node)]
     old: NodeId,
     /// The new node
     #[arg(value_parser = node)]
     new: NodeId,
-    /// Give the member up, with the writes that it alone has: see `remove`
+    /// Force-remove the old member; writes that only it has are lost: see `remove`
     #[arg(long)]
     lost: bool,
 }
 
 #[derive(Debug, Subcommand)]
 enum Setting {
-    /// Give a node more or less data than others
+    /// Set a node's capacity: its weight in the distribution of data
     Capacity {
         /// The node, such as 4 or node-4
         #[arg(value_parser = node)]
@@ -143,7 +147,7 @@ enum Setting {
         /// Its share, relative to the other members: 2 is twice the data of a node with 1
         capacity: u32,
     },
-    /// Name what fails together with a node: the owners of a key are in different zones, if there are enough
+    /// Set a node's zone (rack, failure domain): a key's owners are in different zones, if there are enough
     Zone {
         /// The node, such as 4 or node-4
         #[arg(value_parser = node)]
@@ -251,14 +255,14 @@ impl Remove {
     }
 }
 
-/// Commits the changes of the members, and waits until the data has moved.
+/// Commits the staged changes, and waits until the rebalance has finished.
 pub async fn move_data(client: &Client, format: Option<Format>) -> Result<(), Failure> {
     let plan = client.commit_layout().await?;
     output::show(format, &plan, plan_as_text)?;
     settled(client, plan.epoch).await
 }
 
-/// Changes the state of members, which counts from the next commit on.
+/// Changes the state of members. The layout follows with the next commit.
 pub async fn change(
     client: &Client,
     nodes: Vec<NodeId>,
@@ -280,21 +284,21 @@ async fn change_each(
         // Before any change, so that the command does all or nothing.
         return Err(UsageError::NoMember { node: *stranger }.into());
     }
-    // A node that is up can't be removed: that is refused before any other is.
+    // Nodes that are up come first: their removal is refused, and then no other node has been removed yet.
     let up = cluster.members.iter().filter(|member| member.is_up);
     let up: Vec<NodeId> = up.map(|member| member.node).collect();
     nodes.sort_by_key(|node| !up.contains(node));
     for (number, &node) in nodes.iter().enumerate() {
         cluster = change(node).await.inspect_err(|_| {
             for done in &nodes[..number] {
-                output::note(&format!("{done} is changed already: it is {state}"));
+                output::note(&format!("{done} was already changed: it is {state}"));
             }
         })?;
     }
     Ok(cluster)
 }
 
-/// Shows the members. Those are up that reply now, as for `status`: gossip notices an end some twenty seconds later.
+/// Shows the members. As in `status`, a member is up if it replies now: gossip takes some 20 s to detect a failure.
 async fn show(
     target: &Target,
     client: &Client,
@@ -358,7 +362,7 @@ fn with_staged<T: Display>(committed: T, staged: Option<T>) -> String {
     }
 }
 
-/// What operators have decided, and whether a node that leaves is still needed.
+/// The member's state, and whether a leaving node is still needed.
 fn state(member: &ClusterMember) -> String {
     match (member.state, member.has_data) {
         (MemberState::Leaving, true) => "leaving, has data".to_owned(),

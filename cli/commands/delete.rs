@@ -16,9 +16,9 @@ use crate::tokens;
 
 /// Delete a key, or the values that a context covers
 ///
-/// With --context, exactly the values that it covers are deleted: a value written later survives.
-/// Without it, the key is read first and its current values are deleted; the exit code is 1 if there
-/// are none.
+/// With --context, exactly the values that it covers are deleted: a value written later survives. Without it, the key
+/// is read first and its current values are deleted; the exit code is 1 if there are none. A delete leaves a tombstone
+/// until garbage collection purges it: see `explain` and `jobs`.
 #[derive(Debug, Args)]
 pub struct Delete {
     /// Bucket name

@@ -30,10 +30,10 @@ const START_WAIT: Duration = Duration::from_secs(60);
 /// Timeout for a node to reply to reads.
 const READ_WAIT: Duration = Duration::from_secs(30);
 
-/// Interval between checks whether a node is ready, or whether another one is to run.
+/// Interval between checks of a node's readiness, and of the roster.
 const START_POLL: Duration = Duration::from_millis(50);
 
-/// The nodes of a new cluster.
+/// Default number of nodes of a new cluster.
 const NODES: u8 = 3;
 
 /// The client port of the first node of a new cluster.
@@ -64,8 +64,9 @@ pub struct Dev {
     #[arg(long, value_name = "PORT",
           value_parser = whole_number::between::<u16>(1, i64::from(u16::MAX)))]
     port: Option<u16>,
-    /// Cut nodes off from the rest while the file `cut` in the data directory holds their ids, as after
-    /// `echo 4,5 > data/dev/cut`, or with 1>2 what node 1 sends to node 2. This costs speed, since all bytes between nodes pass a relay
+    /// Simulate network partitions: nodes are cut off while the file `cut` in the data directory holds their ids, as
+    /// after `echo 4,5 > data/dev/cut`; `1>2` cuts only the traffic from node 1 to node 2. This costs speed, since all
+    /// traffic between nodes passes a relay
     #[arg(long)]
     cuttable: bool,
     /// Setting for all nodes, as in coordination.read_fanout=all; may be repeated
@@ -73,7 +74,6 @@ pub struct Dev {
     settings: Vec<Setting>,
 }
 
-/// A running node.
 #[derive(Serialize)]
 struct Running {
     node: u8,
@@ -160,7 +160,7 @@ impl Dev {
         port: u16,
         draft: &Plan,
     ) -> Result<(DataLock, Plan), Failure> {
-        // First the lock: its holder may also use the ports, and is the more useful error.
+        // Check the lock first: its holder may also use the ports, and the lock is the more useful error.
         DataLock::look(data)?;
         local_cluster::wait_for_orphans(draft).await?;
         local_cluster::probe(draft)?;
@@ -232,7 +232,7 @@ async fn serves(
         error = process.ended() => Err(error.into()),
         answered = timeout(START_WAIT, answers(cluster, &endpoint)) => match answered {
             Ok(client) => {
-                // It serves in any case; large stores take longer.
+                // A timeout is no error: the node serves anyway, and large stores take longer.
                 let _ = timeout(READ_WAIT, reads(&client, started)).await;
                 Ok(())
             }
@@ -241,7 +241,7 @@ async fn serves(
     }
 }
 
-/// Waits until this endpoint serves this cluster: a node of another one may have taken the port.
+/// Waits until this endpoint serves this cluster: a node of another cluster may have taken the port.
 async fn answers(cluster: ClusterId, endpoint: &str) -> Client {
     loop {
         let client = Client::builder().endpoints([endpoint]).cluster(cluster);
@@ -255,11 +255,11 @@ async fn answers(cluster: ClusterId, endpoint: &str) -> Client {
     }
 }
 
-/// Waits until a node replies to reads of all its keys, even if it is cut off from now on: a new one has to meet the others
-/// first.
+/// Waits until a node can serve reads of all its keys, even if it is cut off later. A new node must first contact its
+/// peers.
 async fn reads(client: &Client, started: &[NodeId]) {
     let may_refuse = |repair: RepairDescription| {
-        // No mark comes while a member is missing that was never up.
+        // A store stays in the rebuilding state while any member has never been up.
         let all_run = repair.peers.iter().all(|of| started.contains(&of.peer));
         repair.missing_slices > 0 || repair.is_rebuilding && all_run
     };

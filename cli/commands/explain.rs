@@ -19,11 +19,11 @@ use crate::request_options::RequestOptions;
 use crate::tokens;
 use tombstones::{Kept, ask_owners};
 
-/// Read a key and show how the request was processed
+/// Trace a read or write of a key, and show why its tombstone is not purged yet
 ///
-/// Shows the replicas that got the request, their replies with times and dots, stale replicas, and
-/// requests to further replicas because one was slow. With --put, the same for a write. For a deleted key,
-/// also why its owners still keep a tombstone. The exit code is 1 if the key does not exist.
+/// Shows the replicas that got the request, their replies with times and dots, stale replicas, read repairs and hedged
+/// requests (speculative retries). With --put, traces a write. For a deleted key, also shows what tombstone garbage
+/// collection waits for. The exit code is 1 if the key does not exist.
 #[derive(Debug, Args)]
 pub struct Explain {
     /// Bucket name
@@ -138,12 +138,12 @@ fn parts(step: ExplainStep) -> (&'static str, Vec<Dot>, Option<String>) {
         ExplainStep::Answered(dots) => ("replied", dots, None),
         ExplainStep::Absent => ("has no record", vec![], None),
         ExplainStep::Stale => ("was stale", vec![], None),
-        ExplainStep::Repaired => ("was sent the merged record", vec![], None),
+        ExplainStep::Repaired => ("read repair sent", vec![], None),
         ExplainStep::Stored => ("stored the record", vec![], None),
         ExplainStep::Minted(dot) => ("minted the dot", vec![dot], None),
         ExplainStep::AlreadyWritten(dot) => ("had already written it", vec![dot], None),
         ExplainStep::StandsInFor(owner) => {
-            ("stands in for an owner", vec![], Some(owner.to_string()))
+            ("fallback for an owner", vec![], Some(owner.to_string()))
         }
         ExplainStep::Failed(reason) => ("failed", vec![], Some(reason)),
     }

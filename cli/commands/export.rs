@@ -66,7 +66,7 @@ impl Export {
     /// Exports the bucket. Returns the summary, and a failure if the listing was incomplete.
     async fn export(&self, target: &Target) -> Result<(Summary, Result<(), Failure>), Failure> {
         let client = target.connect().await?;
-        // First the bucket: if it does not exist, no empty directory may be left behind.
+        // Check the bucket first: if it does not exist, no empty directory may be left behind.
         let policy = policy(&client, &self.bucket).await?;
         let r = policy.r.without_zones(policy.n);
         let bucket = client.bucket(&self.bucket);
@@ -74,8 +74,8 @@ impl Export {
         let mut progress = Progress::start(self.failures_max, || None);
         let ended = self.export_to(&mut sink, &bucket, &mut progress).await;
         let mut summary = progress.finish();
-        // After a failed listing no file may look complete, and the next export needs a new or empty
-        // directory: so an export without results leaves none.
+        // After a failed listing no file may look complete. An export without results leaves no output, since the next
+        // export needs a new or empty directory.
         if ended.is_ok() && (summary.transferred > 0 || summary.failed == 0) {
             let finished = sink.finish();
             summary.beside = finished.map_err(|cause| self.broken(cause))?;

@@ -14,7 +14,7 @@ use crate::output::{self, Format};
 use crate::request_options::ReadOptions;
 use crate::tokens;
 
-/// Read a key
+/// Read a key: its values and their context (vector clock)
 ///
 /// Prints the value unchanged; siblings each follow a header line. With -o json: {"values":[base64, …],
 /// "content_types":[TYPE or null, …],"metadata":[[[NAME,VALUE], …], …],"context":TOKEN}, with a content
@@ -33,9 +33,9 @@ pub struct Get {
 #[derive(Serialize)]
 struct Report {
     values: Vec<String>,
-    /// One for each value.
+    /// One per value.
     content_types: Vec<Option<String>>,
-    /// The pairs of each value.
+    /// The name-value pairs of each value.
     metadata: Vec<Vec<(String, String)>>,
     context: String,
 }
@@ -102,7 +102,7 @@ fn print_values(object: &Object) -> Result<(), Failure> {
             output::raw(header.as_bytes())?;
         }
         output::raw(&value.bytes)?;
-        // On a terminal a newline keeps the prompt on its own line; a file gets the bytes alone.
+        // On a terminal a newline keeps the prompt on its own line; a file gets only the value's bytes.
         if count > 1 || io::stdout().is_terminal() && !value.bytes.ends_with(b"\n") {
             output::raw(b"\n")?;
         }

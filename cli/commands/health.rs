@@ -11,7 +11,7 @@ use crate::failure_kind::FailureKind;
 use crate::output::{self, Format};
 use crate::survey::Survey;
 
-/// Say whether the cluster is healthy, and what to do if it is not
+/// Check the cluster's health, with advice for each problem
 ///
 /// The verdict is healthy, degraded, or unavailable for some keys. The exit code is 0 only if the cluster is
 /// healthy, 3 if it is not, and 4 if no node replies. With -o json: {"verdict":…,"nodes":…,"nodes_up":…,
@@ -39,7 +39,7 @@ impl Health {
     pub fn run(self, target: &Target, format: Option<Format>) -> Result<(), Failure> {
         let health = connection::block_on(Survey::take(target, None))?.health();
         let shown = output::show(format, &report(&health), |_| as_text(&health));
-        // Before the outcome of the output: a closed pipe must not turn the verdict into success.
+        // Checked before the output's result: a closed pipe must not turn a bad verdict into success.
         if health.verdict != Verdict::Healthy {
             return Err(Failure::Shown(FailureKind::Refused));
         }

@@ -14,13 +14,13 @@ use crate::failure::Failure;
 use crate::members::{self, NodeReply};
 use crate::output::{self, Format};
 
-/// The time between two reports with --watch.
+/// Interval between reports with --watch.
 const WATCH_PAUSE: Duration = Duration::from_secs(1);
 
-/// Clears a terminal, and goes to its first line.
+/// Clears the terminal and moves the cursor to the first line.
 const CLEAR: &[u8] = b"\x1b[2J\x1b[H";
 
-/// Show which writes owners have missed, and how fast they get them
+/// Show hinted handoff: the writes that owners have missed, and the delivery rate
 ///
 /// Each member lists the owners for which it keeps hints. The exit code is 0 if any node replies and 4 if
 /// none does.
@@ -102,7 +102,7 @@ fn cells(node: NodeId, hints: &HintsForOwner) -> [String; HEADINGS.len()] {
 fn overflow(node: NodeId, hints: &HintsForOwner) -> Option<String> {
     let (owner, slices) = (hints.owner, hints.dirty_slices);
     (slices > 0).then(|| {
-        format!("{node}: overflow: {slices} slices of owner {owner} wait for a comparison, see `cartwheel repair`")
+        format!("{node}: overflow: {slices} slices of owner {owner} wait for anti-entropy, see `cartwheel repair`")
     })
 }
 

@@ -25,8 +25,8 @@ use crate::{connection, standard_streams, whole_number};
 
 /// Import a directory tree or JSON lines
 ///
-/// Imported values replace existing ones, also newer ones, unless --only-missing is given: each key
-/// is read first, and written only if it differs.
+/// Imported values replace existing values, even newer ones, unless --only-missing is given: each key is read first,
+/// and written only if it differs.
 /// An interrupted import can be repeated; with --resume it continues where it stopped. Values over
 /// the bucket's limit are skipped and named, and the exit code is 3. For a tree DIR, the import also
 /// reads DIR.rest.jsonl: attributes of files, as {"key":PATH,"content_type":TYPE}, and JSON lines.
@@ -166,8 +166,8 @@ impl Import {
         }
     }
 
-    /// Outcomes of all items. A journal needs them in the order of the source; without one, a slow item
-    /// delays no other.
+    /// Outcomes of all items. A journal needs them in source order; without a journal they are unordered, so that a
+    /// slow item delays no other.
     fn outcomes(
         &self,
         writer: &Writer,
@@ -187,7 +187,7 @@ impl Import {
     }
 }
 
-/// Writes an item when its turn comes.
+/// Writes an item after all earlier items with the same key.
 async fn written(writer: &Writer, item: Result<(Turn, Item), Outcome>) -> Outcome {
     match item {
         Ok((mut turn, item)) => {

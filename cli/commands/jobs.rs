@@ -16,12 +16,12 @@ use crate::failure::Failure;
 use crate::members::{self, NodeReply};
 use crate::output::{self, Format};
 
-/// Show, pause or throttle background jobs
+/// Show, pause or throttle background jobs: rebalance, repair, garbage collection
 ///
-/// The jobs, by priority: rebuild (of a lost store), hints (hinted handoff), rebalance (after a join or a decommission),
-/// cleanup (of partitions that a node no longer owns), repair (anti-entropy), gc (tombstone GC), scrub (checksums).
-/// A pause or a rate limit holds on all nodes, also after restarts and on nodes that join later. Changing one needs a
-/// majority of the members.
+/// The jobs, by priority: rebuild (of a lost store), hints (hinted handoff), rebalance (after a bootstrap or a
+/// decommission), cleanup (of partitions that a node no longer owns), repair (anti-entropy), gc (tombstone garbage
+/// collection), scrub (checksums). A pause or a rate limit applies to all nodes, also after restarts and on nodes that
+/// join later. Changing either needs a majority of the members.
 #[derive(Debug, Args)]
 pub struct Jobs {
     #[command(subcommand)]
@@ -30,9 +30,9 @@ pub struct Jobs {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Stop a kind of job after its current step
+    /// Pause a kind of job after its current step
     Pause(Kind),
-    /// Let a paused kind of job continue
+    /// Resume a paused kind of job
     Resume(Kind),
     /// Limit the rate of a kind of job on each node
     Throttle {

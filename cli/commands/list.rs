@@ -83,7 +83,7 @@ impl List {
 impl Listing {
     fn add(&mut self, page: Page, format: Option<Format>) -> Result<(), Failure> {
         self.incomplete.extend(page.incomplete);
-        // Each page names the partition in which it ends, and the next one does so again.
+        // A partition that spans pages is reported by each of them.
         self.incomplete.dedup();
         if format == Some(Format::Json) {
             self.keys.extend(page.keys);
@@ -93,7 +93,7 @@ impl Listing {
         Ok(output::raw(lines.collect::<String>().as_bytes())?)
     }
 
-    /// Prints the rest and returns the partitions whose keys may be missing.
+    /// Prints the remaining output and returns the partitions whose keys may be missing.
     fn show(self, format: Option<Format>) -> Result<Vec<u16>, Failure> {
         let next = self.next.as_deref().map(tokens::base64);
         if format == Some(Format::Json) {

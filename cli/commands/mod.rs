@@ -61,7 +61,7 @@ pub enum Command {
 }
 
 impl Command {
-    /// Whether the purpose of the command is its output.
+    /// Whether the command is useless without standard output.
     fn is_for_output(&self, format: Option<Format>) -> bool {
         match self {
             Self::Serve(_) | Self::Dev(_) => false,
@@ -72,7 +72,6 @@ impl Command {
     }
 }
 
-/// Runs a command.
 pub fn run(arguments: Arguments, extensions: Vec<Extension>) -> Result<(), Failure> {
     let format = arguments.output;
     if standard_streams::output_was_closed() && arguments.command.is_for_output(format) {

@@ -22,9 +22,9 @@ use crate::usage_error::UsageError;
 
 /// Write a value
 ///
-/// Without --context, existing values are kept as siblings, so that no write is lost; in a bucket with
-/// `conflict` lww they are replaced. With -o json: {"context":TOKEN}, a context that covers the new
-/// value and those it replaced.
+/// Without --context (the vector clock from `get`), existing values are kept as siblings, so that no write is lost; in
+/// a bucket with `conflict` lww they are replaced. With -o json: {"context":TOKEN}, a context that covers the new value
+/// and the replaced values.
 #[derive(Debug, Args)]
 pub struct Put {
     /// Bucket name

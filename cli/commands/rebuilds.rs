@@ -1,4 +1,4 @@
-//! The rebuild behind a refused read. A coordinator counts only that an owner has failed, so the members are asked.
+//! Finds the rebuild that caused a refused read. A coordinator only counts failed owners, so the members are asked.
 
 use cartwheel::health::Cause;
 use cartwheel::message::client::RequestError;
@@ -9,7 +9,7 @@ use crate::connection;
 use crate::failure::Failure;
 use crate::survey::Survey;
 
-/// Adds the nodes that are being rebuilt to a failure that they can explain.
+/// Adds the rebuilding nodes to a failure that a rebuild can explain.
 pub fn named(target: &Target, failure: Failure) -> Failure {
     if !lacks_owners(&failure) {
         return failure;
@@ -30,7 +30,7 @@ pub fn named(target: &Target, failure: Failure) -> Failure {
     }
 }
 
-/// Whether owners that were asked did not take part.
+/// Whether the request failed because too few owners replied.
 fn lacks_owners(failure: &Failure) -> bool {
     let lacked = |attempt: &Attempt| {
         matches!(

@@ -18,26 +18,26 @@ use crate::members::{self, NodeReply};
 use crate::output::{self, Format};
 use crate::usage_error::UsageError;
 
-/// The time between two requests of `--wait`.
+/// Interval between polls with `--wait`.
 const POLL: Duration = Duration::from_millis(500);
 
 /// Show or start anti-entropy repair
 ///
-/// Each node compares its Merkle trees with those of each peer in turn, and pulls the records that it lacks. A node has
-/// everything that a peer had when their last complete exchange began. `cartwheel jobs` pauses and throttles repair.
-/// The exit code is 0 if any node replies and 4 if none does.
+/// Each node compares its Merkle trees with each peer's, one peer at a time, and pulls the records that it lacks. A
+/// node has every write that a peer had when their last complete exchange began. `cartwheel jobs` pauses and throttles
+/// repair. The exit code is 0 if any node replies and 4 if none does.
 #[derive(Debug, Args)]
 pub struct Repair {
-    /// What every node has to do
+    /// Action, on every node
     #[arg(value_enum, default_value_t = Change::Status)]
     change: Change,
-    /// Show and wait for the proof of this bucket alone. Nodes always compare all buckets together
+    /// Report on and wait for this bucket only. Nodes always repair all buckets together
     bucket: Option<String>,
-    /// Show for each slice as of when its owners are proven equal. A slice is the keys of a partition with the same n
+    /// Show, per slice, as of when its owners are proven equal. A slice is the keys of a partition with the same
+    /// replication factor (n)
     #[arg(long)]
     slices: bool,
-    /// Wait until all owners are proven equal as of the start of this command. What holds that up is named on
-    /// standard error
+    /// Wait until all owners are proven equal as of the start of this command. Blockers are printed on standard error
     #[arg(long)]
     wait: bool,
 }
@@ -80,7 +80,7 @@ impl Repair {
                 .filter(|(between, _)| told.insert(*between));
             news.for_each(|(_, obstacle)| output::note(&format!("waiting: {obstacle}")));
             tokio::time::sleep(POLL).await;
-            // Before the request: the ages in its replies are from a later time.
+            // Measured before the request, so that the ages in the replies are from a later time.
             waited = began.elapsed();
             report = connection::patiently(async || Report::ask(target, Change::Status, n).await)
                 .await?;
@@ -88,7 +88,7 @@ impl Repair {
         Ok(report)
     }
 
-    /// The n of the bucket, if one is named.
+    /// The replication factor of the bucket, if one is named.
     async fn n(&self, target: &Target) -> Result<Option<u8>, Failure> {
         let Some(name) = &self.bucket else {
             return Ok(None);
@@ -127,7 +127,7 @@ impl Report {
         age.is_some_and(|age| age < time)
     }
 
-    /// What holds comparisons up, by member and peer.
+    /// Errors and conditions that block anti-entropy, by member and peer.
     fn obstacles(&self) -> impl Iterator<Item = ((NodeId, NodeId), String)> {
         self.members.iter().flat_map(|member| {
             let node = member.node;
@@ -151,7 +151,13 @@ impl Report {
     }
 }
 
-const HEADINGS: [&str; 5] = ["node", "has all of", "as of", "received", "last comparison"];
+const HEADINGS: [&str; 5] = [
+    "node",
+    "peer",
+    "caught up as of",
+    "received",
+    "last exchange",
+];
 
 fn as_text(members: &[Member]) -> String {
     let mut table = output::table(&HEADINGS);
@@ -160,10 +166,8 @@ fn as_text(members: &[Member]) -> String {
         peers.for_each(|peer| _ = table.add_row(cells(member.node, peer)));
     }
     let notes = members.iter().filter_map(note);
-    let deletes = (!members.iter().all(is_complete)).then(|| {
-        "The records of deleted keys stay on the disks until all comparisons are complete."
-            .to_owned()
-    });
+    let deletes = (!members.iter().all(is_complete))
+        .then(|| "Tombstone GC is blocked until all exchanges are complete.".to_owned());
     let lines = [table.to_string()].into_iter().chain(notes).chain(deletes);
     lines.collect::<Vec<_>>().join("\n")
 }
@@ -203,11 +207,13 @@ fn note(member: &Member) -> Option<String> {
     } = member.reply.as_ref()?;
     let pause = is_paused.then(|| format!("{node}: paused; run `cartwheel jobs resume repair`"));
     let rebuild = (*missing_slices > 0).then(|| {
-        format!("{node}: its store is new or an old copy: {missing_slices} slices have to be merged from other owners before it replies to reads of them; `cartwheel jobs` shows the progress")
+        format!("{node}: its store is rebuilding: {missing_slices} slices must be fetched from other owners before it \
+                 serves reads of them; `cartwheel jobs` shows the progress")
     });
     let damage = (!unreadable.is_empty()).then(|| {
         let partitions = unreadable.len();
-        format!("{node}: its files are damaged in {partitions} partition(s): check its disk, and start it with an empty directory if the other nodes are intact")
+        format!("{node}: its files are damaged in {partitions} partition(s): check its disk, and start it with an \
+                 empty directory if the other nodes are intact")
     });
     let notes: Vec<String> = pause.into_iter().chain(rebuild).chain(damage).collect();
     (!notes.is_empty()).then(|| notes.join("\n"))
@@ -252,7 +258,7 @@ mod tests {
             peers: vec![peer(2, Some(3000), None)],
             ..repair.clone()
         };
-        assert!(!as_text(&[member(healthy)]).contains("deleted"));
+        assert!(!as_text(&[member(healthy)]).contains("Tombstone GC"));
         let text = as_text(&[member(repair)]);
         let expected = [
             "3 seconds ago",
@@ -261,8 +267,8 @@ mod tests {
             "the link is down",
             "node-1: paused",
             "damaged in 1 partition",
-            "node-1: its store is new or an old copy: 12 slices",
-            "The records of deleted keys stay",
+            "node-1: its store is rebuilding: 12 slices",
+            "Tombstone GC is blocked",
         ];
         for part in expected {
             assert!(text.contains(part), "{part} in {text}");

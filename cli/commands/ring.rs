@@ -14,7 +14,7 @@ use crate::failure::Failure;
 use crate::output::{self, Format};
 use crate::tokens;
 
-/// Show the members and their partitions, or the owners of a key
+/// Show the ring: the members and their partitions, or a key's preference list
 #[derive(Debug, Args)]
 pub struct Ring {
     /// Bucket of the key
@@ -113,14 +113,14 @@ fn ring_as_text(ring: &RingDescription, n: u8) -> String {
     )
 }
 
-/// Per node: the number of partitions it owns, and of those it is the first owner of.
+/// Per node: the number of partitions that it owns, and the number for which it is the first owner.
 struct Shares {
     owned: BTreeMap<NodeId, usize>,
     first: BTreeMap<NodeId, usize>,
 }
 
 impl Shares {
-    /// The first n nodes of a list are owners, and the others fallbacks.
+    /// The first n nodes of a preference list are owners, and the others fallbacks.
     fn of(owners: &[Vec<NodeId>], n: u8) -> Self {
         let mut shares = Self {
             owned: BTreeMap::new(),

@@ -26,12 +26,12 @@ use crate::output::{self, Format};
 use crate::policy::policy;
 use crate::{connection, node};
 
-/// Offer the cluster the values on the disk of a node that was declared lost
+/// Recover values from the disk of a force-removed node
 ///
-/// Run it on the machine of that node, which must be stopped. It prints a line for each key with values that the
-/// cluster lacks, and changes nothing there without --write. Look at the lines first: the cluster forgets deletes and
-/// replaced values within minutes, so some of these values may have been removed on purpose. Deletes that only
-/// the lost node has are not repeated. Opening the store changes its files: copy a damaged one first.
+/// Run it on that node's machine, with the node stopped. It prints a line for each key with values that the cluster
+/// lacks, and writes nothing to the cluster without --write. Review the lines first: the cluster purges tombstones and
+/// the history of replaced values within minutes, so some of these values may have been removed on purpose. Deletes
+/// that only the lost node has are not replayed. Opening the store changes its files: copy a damaged store first.
 #[derive(Debug, Args)]
 pub struct Salvage {
     /// Only the keys of this bucket
@@ -42,17 +42,17 @@ pub struct Salvage {
     /// Directory of its store (node.data_dir)
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     data: Option<String>,
-    /// Only the keys that begin with this
+    /// Only the keys with this prefix
     #[arg(long, default_value = "", hide_default_value = true)]
     prefix: String,
-    /// Put the values as new writes: beside those that are there, or over older ones where the last writer wins
+    /// Put the values as new writes: as siblings, or over older values in a last-writer-wins bucket
     #[arg(long)]
     write: bool,
-    /// Where the last writer wins, OVERWRITE newer values and deletes, too. For keys whose newer value came from the
+    /// In a last-writer-wins bucket, also OVERWRITE newer values and deletes. For keys whose newer value came from the
     /// salvage of another node
     #[arg(long, requires_all = ["write", "bucket", "prefix"])]
     older: bool,
-    /// Go on although the disk has damaged the store's log, without the writes behind the damage
+    /// Continue although the store's log is damaged, without the writes after the damage
     #[arg(long)]
     accept_lost_writes: bool,
 }
@@ -110,7 +110,7 @@ impl Salvage {
         })
     }
 
-    /// A damaged block costs the rest of its partition, and no more.
+    /// A damaged block loses only the rest of its partition.
     async fn offer_partition(
         &self,
         (store, buckets): (&LostStore<'_>, &[Bucket]),
@@ -140,7 +140,7 @@ impl Salvage {
         }
     }
 
-    /// Nothing for a key that is not chosen.
+    /// Skips keys outside the chosen bucket and prefix.
     async fn offer(
         &self,
         (stored, record): &(Bytes, Bytes),
@@ -170,15 +170,16 @@ impl Salvage {
     }
 }
 
-/// A member that comes back brings its values itself, and they would be there twice.
+/// Refuses a node that is still a member: it would hand off its values on its return, duplicating them.
 async fn check_lost(client: &Client, config: &Config) -> Result<(), Failure> {
     let (node, members) = (config.node.id, client.cluster().await?.members);
     if members
         .iter()
         .any(|member| member.node == node && member.state != MemberState::Removed)
     {
-        let cause =
-            format!("{node} was not given up: start it, and it hands its records on by itself");
+        let cause = format!(
+            "{node} was not force-removed: start it, and it transfers its records by itself"
+        );
         return Err(refused(config.node.data_dir.as_ref(), cause));
     }
     Ok(())

@@ -23,7 +23,7 @@ use crate::node::{
 use crate::output::{self, Format};
 use cartwheel_storage::is_disk_full;
 
-/// Run a node until SIGINT or SIGTERM, or until it has left its cluster
+/// Run a node until SIGINT or SIGTERM, or until it is decommissioned
 ///
 /// Flags override environment variables (CARTWHEEL_SECTION__KEY), which override the configuration
 /// file. `config/default.toml` documents every setting.
@@ -35,12 +35,12 @@ pub struct Serve {
     /// Directory of the store (node.data_dir)
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     data: Option<String>,
-    /// Client address of a node of the running cluster, as HOST:PORT (node.seed); may be repeated. A new node
-    /// waits until one replies, and of the cluster's settings needs only cluster.secret
+    /// Client address of a node of the running cluster, as HOST:PORT (node.seed); may be repeated. A new node waits
+    /// until a seed replies, and needs no cluster setting but cluster.secret
     #[arg(long = "seed", value_name = "ADDRESS", value_delimiter = ',')]
     seeds: Vec<String>,
-    /// Found a new cluster whose cluster.members names only this node. Needed at its first start, and refused at
-    /// later ones
+    /// Create a new cluster whose cluster.members names only this node. Required at its first start, and refused later.
+    /// To bootstrap a node into an existing cluster, use --seed and `cartwheel cluster join` instead
     #[arg(long)]
     bootstrap: bool,
     /// Allow addresses other than loopback, although traffic is not encrypted (listen.insecure)
@@ -52,8 +52,8 @@ pub struct Serve {
     /// Format of the log
     #[arg(long, value_enum, default_value_t = LogFormat::Text)]
     log: LogFormat,
-    /// Start although the disk has damaged the store's log and acknowledged writes are lost. The node gets
-    /// them from the other nodes before it replies to reads
+    /// Start although the store's log is damaged and acknowledged writes are lost. The node rebuilds from the other
+    /// nodes before it serves reads
     #[arg(long)]
     accept_lost_writes: bool,
     /// Stop when standard input is closed, as it is when the parent process ends
@@ -150,7 +150,7 @@ impl Serve {
         let options = options(config, memory, extensions, store, bootstrap, &stopping);
         let shards = Arc::clone(&options.runtime.shards);
         let reason = until_stopped(options, &mut stopping, format).await;
-        // Also after a failed start: shards that run hold the store, which is closed next.
+        // Also after a failed start: running shards hold the store, which is closed next.
         shards.stop();
         ended(id.to_string(), reason?)
     }
@@ -234,7 +234,8 @@ fn ended(node: String, reason: StopReason) -> Result<(), Failure> {
         StopReason::Asked(signal) => tracing::info!(%node, signal, "stopping"),
         StopReason::Orphaned => tracing::info!(%node, "stopping: standard input was closed"),
         StopReason::Left => tracing::info!(
-            "stopping: {node} has left the cluster, and has handed on all its records. To bring it back, run `cartwheel cluster join {node}` and start it"
+            "stopping: {node} has left the cluster (decommissioned) and drained all its records. To bring it back, \
+             run `cartwheel cluster join {node}` and start it"
         ),
         StopReason::Fatal(cause) => return Err(ServeError::GaveUp { node, cause }.into()),
     }

@@ -20,14 +20,14 @@ use crate::failure::Failure;
 use crate::output::{self, Format};
 use crate::survey::{Survey, Surveyed};
 
-/// The time over which requests are counted: shards report every few milliseconds.
+/// Window for measuring the request rate: shards report every few milliseconds.
 const RATE_WINDOW: Duration = Duration::from_millis(250);
 
-/// Show the verdict of `health`, and the state of every member
+/// Show the state of every member, and the verdict of `health`
 ///
-/// The exit code is 0 if any node replies and 4 if none does: for a check, use `health`. A member that does
-/// not reply is down. With -o json: an array of the members, with more figures; the status of one that is
-/// down is null, and its error gives the reason.
+/// The exit code is 0 if any node replies and 4 if none does: for a check, use `health`. A member that does not reply
+/// is down. With -o json: an array of the members, with more stats; a member that is down has a null status, and an
+/// error with the reason.
 #[derive(Debug, Args)]
 pub struct Status {}
 
@@ -110,7 +110,7 @@ impl From<StatusDescription> for NodeStatus {
     }
 }
 
-/// Shards report every few milliseconds.
+/// A shard that is silent this long is blocked: shards report every few milliseconds.
 const SILENT_MS: u64 = 1000;
 
 const HEADINGS: [&str; 8] = [
@@ -177,7 +177,7 @@ fn cells(member: &Member) -> [String; HEADINGS.len()] {
     ]
 }
 
-/// The offsets of all clocks from their median; a clock that is ahead has a positive one.
+/// The offsets of all clocks from their median; positive means ahead.
 fn clock_line(members: &[Member]) -> Option<String> {
     let offsets = members.iter().filter_map(|member| {
         let clock = member.status.as_ref()?.clock?;
@@ -215,7 +215,7 @@ fn rebuild_line(member: &Member) -> Option<String> {
     ))
 }
 
-/// The shards of a member that have reported nothing for long, one line each.
+/// One line for each blocked shard of a member.
 fn shard_lines(member: &Member) -> Vec<String> {
     let shards = member.status.iter().flat_map(|status| &status.shards);
     let silent = shards.filter(|shard| shard.reported_ms >= SILENT_MS);
@@ -227,7 +227,7 @@ fn shard_lines(member: &Member) -> Vec<String> {
     silent.map(line).collect()
 }
 
-/// The peers that are slow for a member, one line each. Those that are down are among the causes.
+/// One line for each peer that a member finds slow. Peers that are down appear in the health causes.
 fn peer_lines(member: &Member) -> Vec<String> {
     let peers = member.status.iter().flat_map(|status| &status.peers);
     let peers = peers.filter(|peer| peer.state == PeerState::Slow);

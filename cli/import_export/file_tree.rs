@@ -78,7 +78,7 @@ impl FileTree {
     }
 }
 
-/// Whether the file system can't have the name, or already uses it, as with `a` and `a/b`.
+/// Whether the file system rejects the name or already uses it, as with `a` and `a/b`.
 fn is_no_name(cause: &io::Error) -> bool {
     matches!(
         cause.kind(),

@@ -1,4 +1,4 @@
-//! Item of a transfer: a key with its values.
+//! Item of an import or export: a key with its values.
 
 use bytes::Bytes;
 use cartwheel::version::Attributes;

@@ -19,10 +19,10 @@ use super::{Outcome, Position, Shape};
 use crate::failure::Failure;
 use crate::files;
 
-/// Interval between writes of the file. An interrupted import repeats at most this part.
+/// Interval between writes of the file. An interrupted import repeats at most this much work.
 const PERIOD: Duration = Duration::from_secs(1);
 
-/// Identity of an import: the journal of another one would skip items that were never imported.
+/// Identity of an import: the journal of another import would skip items that were never imported.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ImportId {
@@ -48,16 +48,16 @@ pub enum JournalError {
         found: String,
         wanted: String,
     },
-    #[error("{} is the journal of other lines: the first {lines} lines of this source are not those that were imported", .path.display())]
+    #[error("{} does not match this source: its first {lines} lines differ from the lines that \
+             were imported", .path.display())]
     OtherLines { path: PathBuf, lines: u64 },
 }
 
-/// The journal of a running import.
 pub struct Journal {
     path: PathBuf,
     content: Content,
     written: Option<Instant>,
-    /// Set after the first failure, before which the position stays.
+    /// Set by the first failure: the position no longer advances.
     held: bool,
 }
 
@@ -69,7 +69,6 @@ struct Content {
 }
 
 impl JournalError {
-    /// Advice for the user.
     pub fn advice(&self) -> &'static str {
         "Give --resume a separate file for each import, or remove this one to start over."
     }
@@ -118,7 +117,7 @@ impl Journal {
         Ok(())
     }
 
-    /// Replaces a file, but writes to a device such as /dev/null: other programs use it.
+    /// Replaces a regular file, but writes into a device such as /dev/null, which other programs use.
     fn put(&self, text: &str) -> io::Result<()> {
         let found = std::fs::metadata(&self.path);
         if found.is_ok_and(|found| !found.is_file()) {

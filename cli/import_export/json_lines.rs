@@ -77,7 +77,6 @@ struct Line {
 }
 
 impl Entry {
-    /// Parses a line.
     pub fn from_line(line: &[u8]) -> Result<Self, BadLine> {
         let line = Line::parse(line)?;
         Ok(Self {
@@ -173,7 +172,7 @@ fn bytes(
     }
 }
 
-/// The error text without the line number, which is always 1; the caller adds that of the file.
+/// The error text without the line number, which is always 1; the caller adds the line number in the file.
 fn reason(error: &serde_json::Error) -> String {
     let text = error.to_string();
     let line = format!(" at line {} column ", error.line());

@@ -77,7 +77,7 @@ impl<R: BufRead> Lines<R> {
         }
     }
 
-    /// Skips the lines up to a position. Returns whether they are the lines recorded there.
+    /// Skips the lines up to a position. Returns whether they match the position's digest.
     pub fn skip(&mut self, position: &Position) -> io::Result<bool> {
         let Position::Lines { count, .. } = position else {
             return Ok(false);

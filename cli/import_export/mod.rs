@@ -41,7 +41,7 @@ pub use summary::{Named, Outcome, Summary};
 pub use turns::{Turn, Turns};
 pub use writer::Writer;
 
-/// Prints the summary of a transfer. An error of the output is only noted: the transfer is done.
+/// Prints the summary. An output error is only noted: the import or export is already done.
 pub fn tell(summary: &Summary, verb: &str, format: Option<Format>) {
     if let Err(failure) = output::show(format, summary, |summary| summary.as_text(verb)) {
         output::note(&format!("cartwheel: {failure}"));
@@ -58,7 +58,7 @@ pub const CONCURRENCY: u16 = 32;
 /// Maximum number of items in flight.
 pub const CONCURRENCY_MAX: i64 = 1024;
 
-/// Default number of failures that stop a transfer.
+/// Default number of failures that stop an import or export.
 pub const FAILURES_MAX: u64 = 100;
 
 /// Format of items outside of a bucket.

@@ -1,4 +1,4 @@
-//! Progress of a transfer: a bar on terminals, and notes on skipped and failed items.
+//! Progress of an import or export: a bar on terminals, and notes on skipped and failed items.
 
 use std::io::{self, IsTerminal};
 use std::time::Instant;
@@ -8,7 +8,6 @@ use indicatif::{ProgressBar, ProgressStyle};
 use super::{Outcome, Summary};
 use crate::output;
 
-/// Counts of a transfer with their progress bar.
 pub struct Progress {
     bar: ProgressBar,
     summary: Summary,
@@ -17,7 +16,7 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// Starts a transfer that stops after `failures_max` failures. `count` is only called on a terminal.
+    /// Starts counting, up to `failures_max` failures. `count` is only called on a terminal.
     pub fn start(failures_max: u64, count: impl FnOnce() -> Option<u64>) -> Self {
         let seen = io::stderr().is_terminal();
         let bar = match seen.then(count).flatten() {
@@ -57,7 +56,6 @@ impl Progress {
         !self.summary.stopped
     }
 
-    /// Ends the transfer.
     pub fn finish(self) -> Summary {
         self.bar.finish_and_clear();
         self.summary.took(self.began.elapsed())

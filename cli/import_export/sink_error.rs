@@ -18,11 +18,13 @@ pub enum NoPlace {
     #[error("its directory {} does not exist", .folder.display())]
     NoFolder { folder: PathBuf },
     #[error(
-        "{} exists: a killed export has left it, or a running one writes it; remove it, or export into another file", .unfinished.display()
+        "{} exists: it belongs to a killed or running export; remove it, or export into \
+         another file", .unfinished.display()
     )]
     Unfinished { unfinished: PathBuf },
     #[error(
-        "{} exists, and an import would read it with this tree: remove it, or export into another directory", .rest.display()
+        "{} exists, and an import would read it with this tree: remove it, or export into \
+         another directory", .rest.display()
     )]
     Rest { rest: PathBuf },
 }

@@ -43,7 +43,6 @@ type FileAttributes = BTreeMap<Vec<u8>, Attributes>;
 
 type FileLines = Lines<Box<dyn BufRead + Send>>;
 
-/// Description of a source.
 pub struct Source {
     pub path: PathBuf,
     pub shape: Shape,

@@ -1,4 +1,4 @@
-//! Summary of a transfer.
+//! Summary of an import or export.
 
 use std::time::Duration;
 
@@ -10,12 +10,12 @@ use crate::failure::Failure;
 /// there may be millions.
 const NAMED_MAX: usize = 1000;
 
-/// Counts of a transfer by outcome.
+/// Item counts by outcome.
 #[derive(Debug, Default, Serialize)]
 pub struct Summary {
     /// Items written.
     pub transferred: u64,
-    /// Items that the bucket already held, or whose keys kept their values by `--only-missing`.
+    /// Items that the bucket already held, or that `--only-missing` left alone.
     pub unchanged: u64,
     /// Items deleted after they were listed.
     pub gone: u64,
@@ -25,7 +25,7 @@ pub struct Summary {
     pub skipped: u64,
     /// Items that could not be written.
     pub failed: u64,
-    /// Whether the transfer stopped early because of too many failures.
+    /// Whether the command stopped early because of too many failures.
     pub stopped: bool,
     pub seconds: f64,
     /// The file next to an exported tree, with the data that files can't hold.
@@ -48,7 +48,6 @@ pub struct Named {
     pub reason: String,
 }
 
-/// Outcome of one item.
 #[derive(Debug)]
 pub enum Outcome {
     Transferred { bytes: u64 },
@@ -59,7 +58,6 @@ pub enum Outcome {
 }
 
 impl Summary {
-    /// Counts an item.
     pub fn count(&mut self, outcome: Outcome) {
         match outcome {
             Outcome::Transferred { bytes } => {
@@ -85,7 +83,6 @@ impl Summary {
         }
     }
 
-    /// Sets the duration.
     pub fn took(mut self, elapsed: Duration) -> Self {
         self.seconds = (elapsed.as_secs_f64() * 1000.0).round() / 1000.0;
         self
@@ -127,7 +124,8 @@ impl Summary {
 impl Beside {
     fn as_text(&self) -> String {
         format!(
-            "\n{} of them have content types, metadata, siblings or names that files can't hold: these are in {}, which `import` reads with the tree",
+            "\n{} of them have content types, metadata, siblings or names that files can't hold: these are in {}, \
+             which `import` reads with the tree",
             self.items, self.path
         )
     }

@@ -14,8 +14,7 @@ use bytes::Bytes;
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::sync::oneshot::{Receiver, Sender, channel};
 
-/// Number of keys at which finished ones are removed: twice the maximum in flight, so that the scan
-/// is rare.
+/// Number of keys at which finished keys are removed: twice the maximum in flight, so that the scan is rare.
 const KEPT_MAX: usize = 2048;
 
 /// Turns per key, taken in the order of the source.

@@ -6,7 +6,6 @@ use cartwheel_client::{Bucket, Context, Error};
 use super::source::too_large;
 use super::{Item, ItemValue, Named, Outcome};
 
-/// Writer of items into a bucket.
 pub struct Writer {
     pub bucket: Bucket,
     /// Whether keys are written without being read first.
@@ -17,7 +16,7 @@ pub struct Writer {
 
 /// Values of a key before the write.
 enum Held {
-    /// Values that stay: those of the item, or any if only missing keys are written.
+    /// Values that stay: the item's own values, or any values with `--only-missing`.
     Kept,
     /// Other values, or none; the context covers them.
     Other(Context),

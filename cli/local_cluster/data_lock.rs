@@ -1,6 +1,6 @@
 //! Lock on the data of a local cluster: one `cartwheel dev` at a time.
 //!
-//! A second one would write its ports into the configuration of running nodes, and into their logs.
+//! A second process would write its ports into the configuration of running nodes, and into their logs.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Read, Write};

@@ -32,7 +32,8 @@ fn cluster_id<'de, D: Deserializer<'de>>(input: D) -> Result<ClusterId, D::Error
 /// Error of the data directory of a local cluster.
 #[derive(Debug, thiserror::Error)]
 pub enum ClusterFileError {
-    #[error("{} holds a cluster of {found} nodes, not {wanted}; the number is fixed at creation: use --nodes {found}, or another --data", .path.display())]
+    #[error("{} holds a cluster of {found} nodes, not {wanted}; the number is fixed at creation: use --nodes {found}, \
+             or another --data", .path.display())]
     OtherSize {
         path: PathBuf,
         found: u8,
@@ -44,7 +45,7 @@ pub enum ClusterFileError {
     NodeRuns { node: String, data: PathBuf },
     #[error("no `cartwheel dev` runs on {}: start it first", .data.display())]
     NotRunning { data: PathBuf },
-    #[error("{} holds {text:?}, expected ids like 1,2,4: mend or delete it", .path.display())]
+    #[error("{} holds {text:?}, expected ids like 1,2,4: fix or delete it", .path.display())]
     Roster { path: PathBuf, text: String },
     #[error("node {node} does not run here; the nodes are {running}")]
     NoNode { node: u8, running: String },
@@ -60,7 +61,6 @@ pub enum ClusterFileError {
 }
 
 impl ClusterFileError {
-    /// Advice for the user, if there is any.
     pub fn advice(&self) -> Option<&'static str> {
         match self {
             Self::InUse { .. } | Self::NodeRuns { .. } => {

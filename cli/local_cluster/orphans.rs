@@ -11,7 +11,7 @@ use tokio::time::sleep;
 use super::{ClusterFileError, Plan};
 use crate::output;
 
-/// As long as a node waits for another process to release its store.
+/// The same time that a node waits for another process to release its store.
 const WAIT: Duration = Duration::from_secs(10);
 
 /// Interval between checks of their stores.

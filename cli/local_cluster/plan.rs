@@ -31,9 +31,9 @@ pub const OWN_SETTINGS: [&str; 9] = [
 
 /// The nodes of a local cluster.
 pub struct Plan {
-    /// Those that run.
+    /// The nodes that run.
     pub nodes: Vec<PlannedNode>,
-    /// Those that the cluster was created with: the configuration of every node names them.
+    /// The nodes that the cluster was created with: every node's configuration names them.
     founding: Vec<PlannedNode>,
     data: PathBuf,
     port: u16,
@@ -42,7 +42,6 @@ pub struct Plan {
     relays: RelayAddresses,
 }
 
-/// A node of the plan.
 #[derive(Clone, Debug)]
 pub struct PlannedNode {
     pub id: u8,
@@ -52,7 +51,7 @@ pub struct PlannedNode {
 }
 
 impl Plan {
-    /// Plans the nodes of a cluster; `port` is the client port of the first at this start. The caller has checked that
+    /// Plans the nodes of a cluster; `port` is the first node's client port at this start. The caller has checked that
     /// the last port is at most 65535.
     pub fn new(data: &Path, port: u16, identity: Identity, running: &BTreeSet<u8>) -> Self {
         let node = |id: u8| PlannedNode::new(data, port, id);
@@ -81,7 +80,7 @@ impl Plan {
         Ok(Self::new(data, port, identity, &running))
     }
 
-    /// The same cluster while other nodes run.
+    /// The same cluster with a different set of running nodes.
     pub fn with(&self, running: &BTreeSet<u8>) -> Self {
         Self::new(&self.data, self.port, self.identity.clone(), running)
     }
@@ -91,7 +90,7 @@ impl Plan {
         PlannedNode::new(&self.data, self.port, id)
     }
 
-    /// A node that there has never been: ids are not used again.
+    /// A node with a fresh id: ids are never reused.
     pub fn next_node(&self) -> Result<PlannedNode, ClusterFileError> {
         let mut ids = self.identity.nodes + 1..=NODES_MAX;
         let free = ids.find(|id| !self.data.join(name(*id)).exists());
@@ -107,7 +106,7 @@ impl Plan {
         Self { relays, ..self }
     }
 
-    /// Each founding node with each other one.
+    /// All ordered pairs of founding nodes.
     pub fn pairs(&self) -> impl Iterator<Item = (&PlannedNode, &PlannedNode)> {
         let others = |from: &'_ PlannedNode| {
             let id = from.id;
@@ -123,7 +122,6 @@ impl Plan {
         Roster::of(&self.data, self.identity.nodes)
     }
 
-    /// The id of the cluster.
     pub fn cluster(&self) -> ClusterId {
         self.identity.id
     }
@@ -134,8 +132,8 @@ impl Plan {
         port.checked_add(steps)?.checked_add(1)
     }
 
-    /// Shards per node, so that all nodes together have one thread per core: on two cores a put to three
-    /// nodes costs half as much again with two shards each.
+    /// Shards per node, so that all nodes together have one thread per core. With three nodes on two cores, two shards
+    /// per node make a put 50 % more expensive.
     fn shards(&self) -> usize {
         let cores = available_parallelism().map_or(1, |cores| cores.get());
         (cores / self.nodes.len().max(1)).clamp(1, 16)
@@ -165,7 +163,7 @@ impl Plan {
         )
     }
 
-    /// The addresses of a node that is in nobody's configuration, and a node that knows the others.
+    /// The addresses of a node that is not a founding member, and its seed.
     fn own_addresses(&self, node: &PlannedNode) -> String {
         let PlannedNode { client, bridge, .. } = node;
         let others = self.nodes.iter().filter(|other| other.id != node.id);
@@ -173,7 +171,7 @@ impl Plan {
             Some(seed) if node.id > self.identity.nodes => {
                 format!("client = \"{client}\"\nbridge = \"{bridge}\"\nseed = \"{seed}\"\n")
             }
-            // A sole founder needs it if its directory was emptied.
+            // A sole founder needs a seed if its directory was emptied.
             Some(seed) if self.identity.nodes == 1 => format!("seed = \"{seed}\"\n"),
             _ => String::new(),
         }
@@ -192,7 +190,7 @@ fn name(id: u8) -> String {
     format!("node-{id}")
 }
 
-/// The client port of the first node, by the configuration of one that runs.
+/// The client port of the first node, derived from the configuration of a running node.
 fn first_port(data: &Path, running: u8) -> Option<u16> {
     let config = data.join(name(running)).join("config.toml");
     let config = Config::from_toml(&std::fs::read_to_string(config).ok()?).ok()?;
@@ -213,12 +211,10 @@ impl PlannedNode {
         }
     }
 
-    /// The name of the node.
     pub fn name(&self) -> String {
         name(self.id)
     }
 
-    /// The directory of its store.
     pub fn data_dir(&self) -> PathBuf {
         self.folder.join("data")
     }

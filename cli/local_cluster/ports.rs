@@ -15,7 +15,6 @@ pub struct PortError {
 }
 
 impl PortError {
-    /// Advice for the user.
     pub fn advice(&self) -> &'static str {
         match self.cause.kind() {
             io::ErrorKind::AddrInUse => {

@@ -21,7 +21,6 @@ const STOP_WAIT: Duration = Duration::from_secs(10);
 /// Length of the log excerpt shown when a process has failed.
 const LOG_TAIL_BYTES: u64 = 2000;
 
-/// A running node process.
 pub struct NodeProcess {
     pub node: PlannedNode,
     pub process_id: u32,

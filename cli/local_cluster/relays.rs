@@ -1,7 +1,7 @@
 //! Relays between the nodes of a local cluster. They can cut some nodes off from the rest.
 //!
-//! Each node reaches each other one through a relay of its own. While a relay is cut it moves no bytes,
-//! but keeps its connections: to the nodes this looks like a network that loses every packet.
+//! Each ordered pair of nodes has its own relay. A cut relay forwards no bytes but keeps its connections: to the nodes
+//! this looks like a network that drops every packet.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -18,17 +18,16 @@ use tokio::time::sleep;
 use super::Plan;
 use crate::output;
 
-/// Time between two looks at the file with the ids.
+/// Interval between polls of the file with the ids.
 const POLL: Duration = Duration::from_millis(100);
 
 const BUFFER_LEN: usize = 64 * 1024;
 
-/// What is cut.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Cuts {
     /// The nodes that are cut off from all others.
     off: BTreeSet<u8>,
-    /// The ways from one node to another.
+    /// Links that are cut in one direction, as (from, to).
     one_way: BTreeSet<(u8, u8)>,
 }
 
@@ -39,7 +38,7 @@ impl Cuts {
     }
 }
 
-/// The addresses at which a node reaches another: by both ids.
+/// The relay address for each pair of node ids (from, to).
 pub type RelayAddresses = BTreeMap<(u8, u8), String>;
 
 /// The running relays of a cluster. They end when this is dropped.
@@ -48,7 +47,7 @@ pub struct Relays {
     _tasks: JoinSet<()>,
 }
 
-/// The way from one node to another.
+/// One direction of the link between two nodes.
 #[derive(Clone)]
 struct Route {
     ends: (u8, u8),
@@ -121,7 +120,7 @@ async fn accept(listener: TcpListener, to: String, route: Route) {
 async fn relay(from: TcpStream, to: String, mut route: Route) {
     let mut back = route.reversed();
     route.until_open().await;
-    // A handshake needs both ways.
+    // A handshake needs both directions.
     back.until_open().await;
     let Ok(to) = TcpStream::connect(to).await else {
         return;
@@ -161,7 +160,7 @@ impl Route {
 
     async fn until_open(&mut self) {
         let ends = self.ends;
-        // It fails when the cluster stops.
+        // Fails only when the cluster stops.
         let _ = self.cuts.wait_for(|cuts| cuts.spare(ends)).await;
     }
 }

@@ -9,20 +9,19 @@ use crate::files;
 
 const FILE: &str = "nodes";
 
-/// The file with the ids. Without it the nodes are those that the cluster was created with.
+/// The file with the ids. If it is missing, the founding nodes run.
 pub struct Roster {
     path: PathBuf,
     founding: u8,
 }
 
 impl Roster {
-    /// The roster of a data directory whose cluster began with so many nodes.
+    /// The roster of a data directory whose cluster was created with `founding` nodes.
     pub fn of(data: &Path, founding: u8) -> Self {
         let path = data.join(FILE);
         Self { path, founding }
     }
 
-    /// The nodes that run.
     pub fn read(&self) -> Result<BTreeSet<u8>, ClusterFileError> {
         let path = || self.path.clone();
         match std::fs::read_to_string(&self.path) {
@@ -37,7 +36,6 @@ impl Roster {
         }
     }
 
-    /// Replaces the nodes that run.
     pub fn write(&self, nodes: &BTreeSet<u8>) -> Result<(), ClusterFileError> {
         let written = files::replace(&self.path, &as_text(nodes));
         written.map_err(|cause| ClusterFileError::Io {

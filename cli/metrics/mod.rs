@@ -22,7 +22,7 @@ pub fn as_text(nodes: &[CountersDescription]) -> String {
     let mut registry = Registry::with_prefix("cartwheel");
     registry.register_collector(Box::new(Nodes(nodes.to_vec())));
     let mut text = String::new();
-    // Only writing can fail, and a string takes everything.
+    // Only writing can fail, and writing to a string never does.
     let _ = prometheus_text::encode(&mut text, &registry);
     text
 }
@@ -61,7 +61,7 @@ impl Nodes {
     }
 
     fn encode_siblings(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
-        let help = "Values that successful reads have returned: more than one are siblings.";
+        let help = "Values returned per successful read; more than one means siblings.";
         let kind = MetricType::Histogram;
         let mut encoder = encoder.encode_descriptor("read_siblings", help, None, kind)?;
         for node in &self.0 {
@@ -117,7 +117,7 @@ mod tests {
     fn each_metric_has_one_header_and_the_samples_of_all_nodes() {
         let text = as_text(&[node(1), node(2)]);
         for lines in [
-            "# HELP cartwheel_gossip_rounds_total Rounds of gossip.\n\
+            "# HELP cartwheel_gossip_rounds_total Gossip rounds.\n\
              # TYPE cartwheel_gossip_rounds_total counter\n\
              cartwheel_gossip_rounds_total{node=\"node-1\"} 60\n\
              cartwheel_gossip_rounds_total{node=\"node-2\"} 60\n",

@@ -6,12 +6,12 @@ use cartwheel::message::client::{CountersDescription, HintsForOwner};
 use cartwheel::store::DiskUsage;
 use prometheus_client::metrics::MetricType;
 
-/// A counter or gauge. The format puts `cartwheel_` before its name, and `_total` behind that of a counter.
+/// A counter or gauge. The format prefixes its name with `cartwheel_`, and appends `_total` to a counter's name.
 pub struct Metric {
     pub name: &'static str,
     pub help: &'static str,
     pub kind: MetricType,
-    /// Its samples of one node.
+    /// Extracts the samples of one node.
     pub samples: fn(&CountersDescription) -> Vec<Sample>,
 }
 
@@ -23,7 +23,7 @@ pub type Label = (&'static str, String);
 pub const METRICS: [Metric; 25] = [
     Metric {
         name: "requests",
-        help: "Requests by kind and outcome. The node that forwards one counts it by its own kind, too.",
+        help: "Requests by kind and outcome. A forwarding node also counts the request under its original kind.",
         kind: MetricType::Counter,
         samples: requests,
     },
@@ -35,19 +35,19 @@ pub const METRICS: [Metric; 25] = [
     },
     Metric {
         name: "read_repairs",
-        help: "Records that reads have sent to replicas that lacked them.",
+        help: "Read repairs: records sent to stale replicas.",
         kind: MetricType::Counter,
         samples: |node| one(node.coordinators.read_repairs),
     },
     Metric {
         name: "overloads",
-        help: "Refusals for want of room, by class: each has bounds of its own.",
+        help: "Requests refused by backpressure, by class: each class has its own limits.",
         kind: MetricType::Counter,
         samples: overloads,
     },
     Metric {
         name: "hints",
-        help: "Hints held, by owner: records that it has missed. None expires.",
+        help: "Hints held, by the owner that missed the records. Hints never expire.",
         kind: MetricType::Gauge,
         samples: |node| by_owner(node, |owner| owner.hints),
     },
@@ -65,13 +65,13 @@ pub const METRICS: [Metric; 25] = [
     },
     Metric {
         name: "hints_refused",
-        help: "Hints over the bound: comparisons bring these records to their owners, or another node stood in.",
+        help: "Hints refused over the quota: anti-entropy or another fallback delivers these records.",
         kind: MetricType::Counter,
         samples: |node| one(node.replicas.hints_refused),
     },
     Metric {
         name: "hints_delivered",
-        help: "Records delivered to owners that had missed them.",
+        help: "Records delivered to their owners by hinted handoff.",
         kind: MetricType::Counter,
         samples: |node| one(node.coordinators.handed_off),
     },
@@ -83,61 +83,61 @@ pub const METRICS: [Metric; 25] = [
     },
     Metric {
         name: "lost_values",
-        help: "Concurrent values that lost by last-writer-wins.",
+        help: "Concurrent values dropped by last-writer-wins.",
         kind: MetricType::Counter,
         samples: |node| one(node.replicas.lost),
     },
     Metric {
         name: "dropped_dedup_ids",
-        help: "Replaced writes that were forgotten for newer ones: a late retry of one brings its value back.",
+        help: "Dedup ids evicted by newer ids: a late retry of such a write brings its value back.",
         kind: MetricType::Counter,
         samples: |node| one(node.replicas.dedup_ids_dropped),
     },
     Metric {
         name: "purged_tombstones",
-        help: "Records of deleted keys that were removed: every owner had processed the delete.",
+        help: "Tombstones purged by garbage collection: every owner had processed the delete.",
         kind: MetricType::Counter,
         samples: |node| one(node.replicas.purged),
     },
     Metric {
         name: "settled_records",
-        help: "Records with values that have lost counters of old origins: every owner had processed their writes.",
+        help: "Live records whose version vector was pruned of old origins that every owner had processed.",
         kind: MetricType::Counter,
         samples: |node| one(node.replicas.settled),
     },
     Metric {
         name: "records",
-        help: "Records in the store, tombstones included, at the last pass of the scrub.",
+        help: "Records in the store, tombstones included, as of the last scrub.",
         kind: MetricType::Gauge,
         samples: |node| scrubbed(node, |pass| pass.records),
     },
     Metric {
         name: "records_bytes",
-        help: "Bytes of the records before compression, at the last pass of the scrub.",
+        help: "Bytes of the records before compression, as of the last scrub.",
         kind: MetricType::Gauge,
         samples: |node| scrubbed(node, |pass| pass.bytes),
     },
     Metric {
         name: "tombstones",
-        help: "Records of deleted keys, at the last pass of the scrub.",
+        help: "Tombstones, as of the last scrub.",
         kind: MetricType::Gauge,
         samples: |node| scrubbed(node, |pass| pass.tombstones),
     },
     Metric {
         name: "ghosts",
-        help: "Ids of replaced writes that are kept against late retries, at the last pass of the scrub.",
+        help: "Dedup ids (superseded write ids, kept to detect late retries), as of the last scrub.",
         kind: MetricType::Gauge,
         samples: |node| scrubbed(node, |pass| pass.dedup_ids),
     },
     Metric {
         name: "dedup_ids_bytes",
-        help: "Bytes of the ids of replaced writes, at the last pass of the scrub.",
+        help: "Bytes of the dedup ids, as of the last scrub.",
         kind: MetricType::Gauge,
         samples: |node| scrubbed(node, |pass| pass.dedup_id_bytes),
     },
     Metric {
         name: "origins",
-        help: "Origins drawn: one a shard at its start, and one for each record that it may have forgotten.",
+        help: "Origins created: one per shard start, and one for each record that a shard may have lost.",
         kind: MetricType::Counter,
         samples: |node| one(node.replicas.origins),
     },
@@ -149,7 +149,7 @@ pub const METRICS: [Metric; 25] = [
     },
     Metric {
         name: "gossip_rounds",
-        help: "Rounds of gossip.",
+        help: "Gossip rounds.",
         kind: MetricType::Counter,
         samples: |node| one(node.gossip_rounds),
     },

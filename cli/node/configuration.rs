@@ -21,8 +21,8 @@ pub fn load(
     Ok((config, memory, contact))
 }
 
-/// Merges the layers of a configuration and validates the result, settings of extensions included, and whether this
-/// machine has the memory. Returns how that is divided.
+/// Merges and validates the configuration layers, including the settings of extensions, and checks that this machine
+/// has enough memory. Also returns the division of the memory budget.
 fn validate(sources: &Sources, extensions: &[Extension]) -> Result<(Config, MemoryParts), Failure> {
     let config = sources.load()?;
     match check(extensions, &config) {

@@ -1,6 +1,6 @@
 //! The cluster's settings for a node whose configuration has only the secret and a seed.
 //!
-//! It asks the seed at its first start, and keeps the reply beside its data: later starts need no other node.
+//! The node asks the seed at its first start, and saves the reply in its data directory: later starts need no seed.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -19,10 +19,10 @@ use crate::{connection, files};
 /// The file in the data directory.
 const FILE: &str = "founding.toml";
 
-/// The time between two attempts to reach the seeds.
+/// Interval between attempts to reach the seeds.
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// How often seeds are asked that can't be reached.
+/// Retry policy for unreachable seeds.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Asking {
     Once,
@@ -69,7 +69,7 @@ impl FirstContact {
         has("client") && has("bridge") && !has("seed") && !knows_cluster
     }
 
-    /// Refuses settings that differ from those of the seed, before a store records them.
+    /// Refuses settings that differ from the seed's, before a store records them.
     pub fn check(&self, Config { cluster, ring, .. }: &Config) -> Result<(), ServeError> {
         let founding = &self.founding;
         let settings = [
@@ -89,7 +89,7 @@ impl FirstContact {
         }
     }
 
-    /// Saves the settings. The store comes first, since it is created only in an empty directory.
+    /// Saves the settings. The store must exist already, since it is only created in an empty directory.
     pub fn save(self) -> Result<(), Failure> {
         let (action, path) = ("write", self.path);
         files::replace(&path, &as_toml(&self.founding)).map_err(|cause| Failure::File {
@@ -110,7 +110,7 @@ async fn ask(seeds: &str, asking: Asking) -> Result<FoundingDescription, Failure
         // The first process of a container ignores signals that it has no handler for.
         let mut stopping = Stopping::new().map_err(ServeError::from)?;
         if let Err(error) = &asked {
-            tracing::warn!(seeds, %error, "waiting for a seed to tell the settings of the cluster");
+            tracing::warn!(seeds, %error, "waiting for a seed to send the cluster's settings");
         }
         while is_unanswered(&asked) {
             let again = async {
@@ -146,7 +146,8 @@ fn as_toml(founding: &FoundingDescription) -> String {
     let (id, partitions) = (&founding.cluster, founding.partitions);
     let members = members_as_toml(&founding.members);
     format!(
-        "# What this node has learned from its seed.\n[ring]\npartitions = {partitions}\n\n[cluster]\nid = {id:?}\n{members}"
+        "# What this node has learned from its seed.\n[ring]\npartitions = {partitions}\n\n[cluster]\nid = \
+         {id:?}\n{members}"
     )
 }
 

@@ -10,7 +10,7 @@ pub struct Host {
 }
 
 impl Host {
-    /// Creates the facts with the file system of the data directory, which does not change.
+    /// Takes the file system of the data directory, which does not change.
     pub fn new(file_system: String) -> Self {
         Self { file_system }
     }

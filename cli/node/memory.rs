@@ -1,11 +1,11 @@
-//! The memory that this process may use: that of its container, or of the machine.
+//! The memory available to this process: its container's limit, or the machine's total.
 
 use std::path::Path;
 use std::{fs, io};
 
 use super::ServeError;
 
-/// Where the kernel shows the control groups, in its newer and its older way.
+/// Mount points of cgroup v2 and v1.
 const GROUPS: &str = "/sys/fs/cgroup";
 const OLD_GROUPS: &str = "/sys/fs/cgroup/memory";
 
@@ -26,7 +26,7 @@ fn total(info: &str) -> Option<u64> {
     Some(kib.parse::<u64>().ok()? * 1024)
 }
 
-/// The limits of the groups of this process, each `id:controllers:path`, and of those around them.
+/// The memory limits of this process's cgroups, each given as `id:controllers:path`, and of their ancestors.
 fn limits(groups: &str) -> impl Iterator<Item = u64> {
     let groups = groups.lines().filter_map(|line| {
         let (controllers, path) = line.split_once(':')?.1.split_once(':')?;
@@ -38,7 +38,7 @@ fn limits(groups: &str) -> impl Iterator<Item = u64> {
     });
     groups.flat_map(|(root, file, path)| {
         let around = Path::new(path).ancestors();
-        // "max" is no number: there is no limit.
+        // "max" does not parse as a number: it means no limit.
         around.filter_map(move |group| {
             let group = group.strip_prefix("/").unwrap_or(group);
             let limit = fs::read_to_string(Path::new(root).join(group).join(file));

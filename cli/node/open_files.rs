@@ -1,5 +1,5 @@
-//! Limit of open files: the process raises it as far as needed and allowed, and reserves the store's
-//! share before that of client connections.
+//! Limit of open files: the process raises it as far as needed and allowed. The store's share is reserved first, and
+//! client connections get the rest.
 
 use std::io;
 

@@ -1,13 +1,13 @@
 //! The restart of a node whose store has failed on a full disk.
 //!
-//! A failed store takes no write until it is opened again, and a service manager soon stops restarting a node that
-//! fails. So the process replaces itself, and waits in the opening until there is space.
+//! A failed store accepts no write until it is reopened, and a service manager soon stops restarting a failing node. So
+//! the process re-executes itself, and retries opening the store until there is space.
 
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 use std::{env, io};
 
-/// Flags that hold for one start.
+/// Flags that apply to one start only.
 const ONCE: [&str; 2] = ["--accept-lost-writes", "--bootstrap"];
 
 /// Runs this program again in this process. Returns only if that fails.

@@ -8,13 +8,10 @@ use cartwheel_actors::node::StartError;
 use cartwheel_memory_store::MemoryOpenError;
 use cartwheel_storage::OpenError;
 
-/// Error that stops a node or keeps it from starting.
 #[derive(Debug, thiserror::Error)]
 pub enum ServeError {
-    /// The store on disk can't be opened.
     #[error("can't use the data directory: {0}")]
     Store(#[from] OpenError),
-    /// The store in memory can't be opened.
     #[error("can't open the store in memory: {0}")]
     Memory(#[from] MemoryOpenError),
     /// The limit of open files is too low.
@@ -29,32 +26,32 @@ pub enum ServeError {
     /// The node can't start: a port is in use, for example.
     #[error("can't start: {0}")]
     Start(#[from] StartError),
-    /// The seed has not told the settings of its cluster.
+    /// The seed did not return the settings of its cluster.
     #[error("can't get the settings of the cluster from the seed {seed}: {cause}")]
     Seed {
         seed: String,
         cause: Box<cartwheel_client::Error>,
     },
-    /// A setting is not that of the seed's cluster.
-    #[error("{key} differs from that of the seed {seed}")]
+    #[error("{key} differs from the setting on the seed {seed}")]
     SeedDiffers { seed: String, key: &'static str },
     /// The system refuses a resource.
     #[error("can't start: {0}")]
     System(#[from] io::Error),
     /// A fault that restarting an actor does not fix.
-    #[error("{node} gave up: {cause}")]
+    #[error("{node} stopped on a fatal error: {cause}")]
     GaveUp { node: String, cause: String },
 }
 
 impl ServeError {
-    /// Advice for the user, if there is any.
     pub fn advice(&self) -> Option<&'static str> {
         let advice = match self {
             Self::Store(OpenError::WrongLibrary { .. }) => {
-                "Unset LD_LIBRARY_PATH if it names another RocksDB, or run `make install`, whose program contains the right one."
+                "Unset LD_LIBRARY_PATH if it names another RocksDB, or run `make install`, whose program contains \
+                 the right one."
             }
             Self::Store(OpenError::AlreadyOpen { .. }) => {
-                "Check whether this node is already running. Each node needs its own directory: node.data_dir, or --data."
+                "Check whether this node is already running. Each node needs its own directory: \
+                 node.data_dir, or --data."
             }
             Self::Store(OpenError::BelongsToAnotherNode { .. }) => {
                 "Start that node there, or give this one its own directory: node.data_dir, or --data."
@@ -63,23 +60,25 @@ impl ServeError {
                 "Use the cluster.id that it was created with, or another directory: node.data_dir, or --data."
             }
             Self::Store(OpenError::SettingDiffers { .. }) => {
-                "This setting is fixed when the cluster is created: restore it, or give a new cluster its own directory: node.data_dir, or --data."
+                "This setting is fixed when the cluster is created: restore it, or give a new cluster its own \
+                 directory: node.data_dir, or --data."
             }
             Self::StoreOnDisk { .. } => {
                 "Set storage.kind to \"rocksdb\", or give this node its own directory: node.data_dir, or --data."
             }
             Self::Store(OpenError::LostSynced { .. } | OpenError::FamiliesDiffer { .. }) => {
-                "The disk, or a copy of its files, is damaged: check it. If the other nodes are intact, start once with --accept-lost-writes: the node gets what it has lost from them before it replies to reads."
+                "The disk, or a copy of its files, is damaged: check it. If the other nodes are intact, start once \
+                 with --accept-lost-writes: the node rebuilds from them before it serves reads."
             }
             Self::Store(OpenError::LogsMissing { .. }) => {
-                "Put them back. If they are gone and the other nodes are intact, start once with --accept-lost-writes: the node gets what it has lost from them before it replies to reads."
+                "Restore the missing logs. If they are lost and the other nodes are intact, start once with \
+                 --accept-lost-writes: the node rebuilds from them before it serves reads."
             }
             _ if self.is_damage() => {
-                "The disk, or a copy of its files, is damaged: check it. If the other nodes are intact, start with an empty directory: the node gets its records from them before it replies to reads."
+                "The disk, or a copy of its files, is damaged: check it. If the other nodes are intact, start with an \
+                 empty directory: the node rebuilds from them before it serves reads."
             }
-            Self::Seed { .. } => {
-                "Name the address for clients of a running node: node.seed, or --seed."
-            }
+            Self::Seed { .. } => "Give the client address of a running node: node.seed, or --seed.",
             Self::SeedDiffers { .. } => "Copy the setting from a node of that cluster.",
             Self::Files(_) => {
                 "Raise the hard limit of open files: `ulimit -Hn`, or LimitNOFILE in a systemd unit."

@@ -8,14 +8,13 @@ use std::time::Duration;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 
-/// Reason for a node to stop.
 #[derive(Debug, PartialEq, Eq)]
 pub enum StopReason {
     /// A signal, by name.
     Asked(&'static str),
     /// The parent process ended.
     Orphaned,
-    /// The node has left its cluster.
+    /// The node was decommissioned.
     Left,
     Fatal(String),
 }
@@ -31,7 +30,7 @@ pub struct Stopping {
 impl Stopping {
     /// Starts listening for signals; needs a runtime.
     pub fn new() -> io::Result<Self> {
-        // The first reason is the one that counts.
+        // Only the first reason counts.
         let (sender, reasons) = channel(1);
         Ok(Self {
             reasons,
@@ -73,7 +72,7 @@ impl Stopping {
     }
 }
 
-/// Waits before the node has its runtime. Returns whether a signal has ended the wait.
+/// Sleeps before the node has its runtime. Returns whether a signal ended the sleep.
 pub fn is_stopped_within(time: Duration) -> bool {
     actix_rt::Runtime::new().is_ok_and(|runtime| {
         runtime.block_on(async {

@@ -23,15 +23,13 @@ const LET_GO: Duration = Duration::from_secs(5);
 /// busy machine.
 const LOCK_WAIT: Duration = Duration::from_secs(10);
 
-/// Interval between attempts to open it.
+/// Interval between attempts to open a locked directory.
 const LOCK_POLL: Duration = Duration::from_millis(50);
 
 /// Interval between attempts to open a store on a full disk.
 const SPACE_POLL: Duration = Duration::from_secs(1);
 
-/// The store of a node.
 pub enum NodeStore {
-    /// On disk.
     Rocks(Arc<RocksStore>),
     /// In memory, lost when the process ends.
     Memory {
@@ -41,7 +39,6 @@ pub enum NodeStore {
 }
 
 impl NodeStore {
-    /// Opens the configured store.
     pub fn open(
         config: &Config,
         memory: MemoryParts,
@@ -85,7 +82,6 @@ impl NodeStore {
         }
     }
 
-    /// The store, as the interface that the node uses.
     pub fn shared(&self) -> Arc<dyn ReplicaStore> {
         match self {
             Self::Rocks(store) => store.clone(),
@@ -93,7 +89,6 @@ impl NodeStore {
         }
     }
 
-    /// The id of the store.
     pub fn id(&self) -> StoreId {
         match self {
             Self::Rocks(store) => store.identity().store,

@@ -50,7 +50,7 @@ pub enum AttemptError {
 #[derive(Debug)]
 pub(crate) struct Failure {
     pub(crate) cause: AttemptError,
-    /// Whether the node may have got the request and applied it.
+    /// Whether the node may have received and applied the request.
     pub(crate) sent: bool,
 }
 
@@ -61,7 +61,7 @@ impl Failure {
     }
 }
 
-/// Attempts on one line. A reason is written once, after all endpoints that it holds for.
+/// Formats attempts on one line. Each reason is written once, after all endpoints that it applies to.
 pub(crate) struct Listed<'a>(pub(crate) &'a [Attempt]);
 
 /// Attempts at one endpoint that failed for the same reason.

@@ -34,7 +34,7 @@ impl Effect {
             Some(Access::Write) | None => Self::Write,
         }
     }
-    /// Nodes remember a replaced write for a limited time: a later attempt could bring its value back.
+    /// Caps a write's timeout: nodes keep dedup ids for a limited time, so a later retry could bring a value back.
     fn limit(self, mut time: TimeLimit) -> TimeLimit {
         if self == Self::Write {
             time.timeout = time.timeout.min(REQUEST_TIMEOUT_MAX);
@@ -111,7 +111,7 @@ impl Attempts {
         }
     }
 
-    /// Waits before the next attempt after a failed one, or ends the request with the error of all.
+    /// Backs off after a failed attempt, or ends the request with an error that lists all attempts.
     pub(crate) async fn next(
         &mut self,
         endpoint: Arc<str>,
@@ -147,7 +147,7 @@ impl Attempts {
     /// The error of the request after its last attempt.
     fn end(&mut self, last: Attempt) -> Error {
         let after = match &last.cause {
-            // The node only knows the time that earlier attempts had left.
+            // The node's error reports only the time that was left for the last attempt.
             AttemptError::Refused(RequestError::TimedOut { .. }) if !self.failed.is_empty() => {
                 Some(self.time.elapsed())
             }

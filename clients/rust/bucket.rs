@@ -15,7 +15,7 @@ use crate::object::Context;
 use crate::put::Put;
 use crate::shared::Target;
 
-/// A bucket of a cluster, by name. It is not checked that it exists.
+/// Handle for a bucket, by name. Creating the handle does not check that the bucket exists.
 #[derive(Clone, Debug)]
 pub struct Bucket {
     client: Client,
@@ -88,7 +88,7 @@ impl Bucket {
         List::new(self.target())
     }
 
-    /// Returns the partition and the owners of a key.
+    /// Returns the partition and the owners (preference list) of a key.
     pub async fn locate(&self, key: impl AsRef<[u8]>) -> Result<Located, Error> {
         let message = Locate {
             bucket: self.name.to_string(),
@@ -99,7 +99,7 @@ impl Bucket {
         shared.exchange().ask(&message, time).await
     }
 
-    /// Returns why one of the nodes still has the record of a deleted key.
+    /// Returns why one of the nodes has not purged the tombstone of a deleted key.
     pub async fn tombstone(&self, key: impl AsRef<[u8]>) -> Result<TombstoneDescription, Error> {
         let message = Tombstone {
             bucket: self.name.to_string(),

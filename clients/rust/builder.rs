@@ -72,25 +72,23 @@ impl ClientBuilder {
         self
     }
 
-    /// Sets the total number of connections, spread over the endpoints; by default one per endpoint.
-    /// With fewer connections than endpoints, each uses one of its share, and the next one when that
-    /// fails.
+    /// Sets the total number of connections, spread over the endpoints; by default one per endpoint. With fewer
+    /// connections than endpoints, each connection has several endpoints and fails over among them.
     pub fn connections(mut self, connections: usize) -> Self {
         self.connections = Some(connections.max(1));
         self
     }
 
-    /// Lets the client ask for the layout of the cluster every ten seconds, and at once when a reply names a newer
-    /// one. It then sends each request for one key to an
-    /// owner, which saves a hop between nodes, and connects to nodes that have joined. Without this it uses only the given
-    /// endpoints, by turns.
+    /// Enables token-aware routing: each single-key request goes straight to an owner, which saves a hop between nodes,
+    /// and the client connects to nodes that join. It fetches the layout every ten seconds, and at once when a reply
+    /// names a newer epoch. By default the client uses only the given endpoints, round-robin.
     pub fn follow_layout(mut self) -> Self {
         self.follows_layout = true;
         self
     }
 
-    /// Sets the zone of the client, and lets it [follow the layout](Self::follow_layout). Requests go to nodes of this zone
-    /// as long as one of them replies: quorums of the kind [`Local`](crate::QuorumKind::Local) count there.
+    /// Sets the client's zone, and enables [`follow_layout`](Self::follow_layout). Requests go to nodes of this zone
+    /// while any of them replies, so [`Local`](crate::QuorumKind::Local) quorums count in this zone.
     pub fn zone(mut self, zone: impl Into<String>) -> Self {
         self.zone = Some(zone.into());
         self.follow_layout()
@@ -130,7 +128,7 @@ impl ClientBuilder {
         self
     }
 
-    /// Sets the expected cluster: connections to another one are refused.
+    /// Sets the expected cluster: connections to any other cluster are refused.
     pub fn cluster(mut self, cluster: ClusterId) -> Self {
         self.cluster = Some(cluster);
         self

@@ -121,12 +121,12 @@ impl Client {
         self.ask(&LayoutHistory {}).await
     }
 
-    /// Returns what the next layout would change.
+    /// Previews the rebalance that a commit would start.
     pub async fn plan_layout(&self) -> Result<PlannedLayout, Error> {
         self.ask(&LayoutPlan { force: false }).await
     }
 
-    /// Returns what [`force_layout`](Self::force_layout) would change.
+    /// Previews the rebalance that [`force_layout`](Self::force_layout) would start.
     pub async fn plan_forced_layout(&self) -> Result<PlannedLayout, Error> {
         self.ask(&LayoutPlan { force: true }).await
     }
@@ -137,8 +137,8 @@ impl Client {
         self.ask(&LayoutCommit { without, force }).await
     }
 
-    /// Cancels the open layout change: the old owners keep the data. It is refused once reads may have turned to the
-    /// new owners, and while fewer than half of the old members reply.
+    /// Cancels the running layout change: the old owners keep the data. It is refused once reads may have switched to
+    /// the new owners, and while fewer than half of the old members reply.
     pub async fn cancel_layout(&self) -> Result<ClusterDescription, Error> {
         self.ask(&LayoutCancel {}).await
     }
@@ -149,15 +149,15 @@ impl Client {
         self.ask(&LayoutCommit::default()).await
     }
 
-    /// Commits a layout without permanently lost members, where no majority is left. Writes that only the lost members
-    /// have are lost.
+    /// Commits a layout without permanently lost members, when the remaining members are not a majority. Writes that
+    /// only the lost members have are lost.
     pub async fn commit_layout_without(&self, lost: Vec<NodeId>) -> Result<PlannedLayout, Error> {
         let (without, force) = (lost, false);
         self.ask(&LayoutCommit { without, force }).await
     }
 
-    /// Sends any message to one of the nodes, such as that of an extension. It may be retried, so handling it twice must
-    /// be safe.
+    /// Sends any message, such as an extension's, to one of the nodes. The message may be retried, so handling it must
+    /// be idempotent.
     pub async fn ask<M: Message>(&self, message: &M) -> Result<M::Reply, Error> {
         self.0.exchange().ask(message, self.0.time(None)).await
     }

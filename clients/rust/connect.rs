@@ -32,8 +32,8 @@ impl Connect for TcpConnect {
             // Frames are joined before they are written, so a small packet is complete. With Nagle's
             // algorithm it could wait 40 ms for an acknowledgement.
             stream.set_nodelay(true)?;
-            // Else the kernel keeps sending the requests of a closed connection, and a write that was repeated elsewhere
-            // may arrive a minute later (decision 66).
+            // With lingering, the kernel keeps sending the requests of a closed connection, so a write that was retried
+            // elsewhere may arrive a minute later (decision 66).
             stream.set_zero_linger()?;
             let (read, write) = stream.into_split();
             Ok(Streams {

@@ -1,4 +1,4 @@
-//! The owners of keys, by the numbers of their endpoints.
+//! Routing table: the owners of each key, as endpoint indexes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ pub(crate) struct Directory {
     /// Notified by replies from a newer epoch.
     outdated: Notify,
     partition_bits: u8,
-    /// For each partition the endpoints of its nodes, in order of preference.
+    /// The preference list of each partition, as endpoint indexes.
     nodes: Vec<Vec<usize>>,
     buckets: BTreeMap<String, (BucketId, usize)>,
     /// The endpoints in the client's own zone.
@@ -24,7 +24,7 @@ pub(crate) struct Directory {
 }
 
 impl Directory {
-    /// The endpoints have to include those of all members.
+    /// `endpoints` must include the endpoints of all members.
     pub(crate) fn new(
         ring: &RingDescription,
         buckets: impl IntoIterator<Item = Bucket>,
@@ -40,7 +40,7 @@ impl Directory {
         let near = ring.members.iter();
         let near = near.filter(|member| zone == Some(&member.zone));
         let near = near.filter_map(|member| endpoints.get(&member.node).copied());
-        // No connection has the number of a node without an address.
+        // A node without an address gets an index that no connection has.
         let number = |node: &NodeId| endpoints.get(node).copied().unwrap_or(usize::MAX);
         let nodes = ring.owners.iter();
         let buckets = buckets.into_iter();
@@ -58,7 +58,7 @@ impl Directory {
         }
     }
 
-    /// Takes the epoch of a reply.
+    /// Records the epoch of a reply.
     pub(crate) fn observe(&self, epoch: u64) {
         if epoch > self.epoch {
             self.outdated.notify_one();
@@ -70,7 +70,7 @@ impl Directory {
         self.outdated.notified().await;
     }
 
-    /// The endpoints in the client's own zone; none if it has not named one.
+    /// The endpoints in the client's own zone; empty if the client has no zone.
     pub(crate) fn near(&self) -> &[usize] {
         &self.near
     }

@@ -15,10 +15,10 @@ use crate::connection_error::ConnectionError;
 use crate::health::{Health, Rank};
 use crate::settings::Settings;
 
-/// How long requests wait after the end of the last connection: a node restarts in a second or two.
+/// How long requests wait after the last connection has ended: a node restarts in a second or two.
 const RESTART_TIME: Duration = Duration::from_secs(2);
 
-/// The longest pause of an endpoint while requests wait for a connection.
+/// Maximum backoff of an endpoint while requests wait for a connection.
 const HURRIED_PAUSE: Duration = Duration::from_millis(200);
 
 /// An open connection with the number of its endpoint.
@@ -28,12 +28,12 @@ pub(crate) struct Link {
     pub(crate) connection: Arc<Connection>,
 }
 
-/// The endpoints that are better for a request than others in the same state.
+/// The endpoints that a request prefers among equally healthy endpoints.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Preferred<'a> {
-    /// Those in the client's own zone; none if they are all alike.
+    /// Endpoints in the client's own zone; empty without a zone.
     pub(crate) near: &'a [usize],
-    /// Those of the key's owners.
+    /// Endpoints of the key's owners.
     pub(crate) owners: &'a [usize],
 }
 
@@ -48,11 +48,11 @@ pub(crate) struct Endpoints {
 struct State {
     health: Health,
     open: Vec<Link>,
-    /// The number of the next request, by which equal connections take turns.
+    /// Round-robin counter for equally ranked connections.
     turn: usize,
-    /// The end of the last connection.
+    /// When the last connection ended.
     ended: Option<Moment>,
-    /// Why each endpoint has no connection, and when it was last tried in vain.
+    /// Why each endpoint has no connection, and when its last connection attempt failed.
     causes: Vec<(Arc<ConnectionError>, Option<Moment>)>,
 }
 
@@ -73,8 +73,8 @@ impl Endpoints {
         }
     }
 
-    /// The connection for a request, to the best endpoint in the client's zone; of several to one of the key's owners. After
-    /// failed attempts it is one that they have not tried, or have tried first, unless that is down.
+    /// Picks the connection for a request. Prefers, in this order, endpoints that are not down, that the request has
+    /// not tried (or tried longest ago), that are in the client's zone, that are healthier, and that own the key.
     pub(crate) fn best(&self, failed: &[Attempt], preferred: Preferred<'_>) -> Option<Link> {
         let now = self.now();
         let State {
@@ -93,15 +93,15 @@ impl Endpoints {
         let best = usable().map(rank).min()?;
         let equal = || usable().filter(|link| rank(link) == best);
         let count = equal().count().max(1);
-        // Each round begins one further: a program that reads and writes by turns would otherwise read from one
-        // node and write to the other.
+        // Each round starts one endpoint further: a program that alternates reads and writes would otherwise read from
+        // one node and write to the other.
         let link = equal().nth((*turn + *turn / count) % count)?.clone();
         *turn = (*turn + 1) % (count * count);
         health.sent(link.endpoint, now);
         Some(link)
     }
 
-    /// Notes how a request ended that was sent at `sent`.
+    /// Records the outcome of a request that was sent at `sent`.
     pub(crate) fn replied<T>(
         &self,
         endpoint: usize,
@@ -125,8 +125,8 @@ impl Endpoints {
                 let cost = Duration::from_millis((*retry_after_ms).into());
                 health.failed(endpoint, sent, cost, now, entropy);
             }
-            // The end of a connection is noted once for all its requests. Other refusals cost little, and most are
-            // about the request or the cluster.
+            // A closed connection is recorded once for all its requests. Other refusals are cheap, and most are caused
+            // by the request or the cluster, not the endpoint.
             Err(_) => {}
         }
     }
@@ -148,7 +148,7 @@ impl Endpoints {
         health.failed(link.endpoint, opened, Duration::ZERO, now, entropy);
     }
 
-    /// Notes that no connection could be opened, by an attempt that began at `began`.
+    /// Records a failed connection attempt that began at `began`.
     pub(crate) fn unopened(&self, endpoint: usize, began: Moment, cause: &Arc<ConnectionError>) {
         let now = self.now();
         let cost = now.since(began);
@@ -158,19 +158,19 @@ impl Endpoints {
         state.health.failed(endpoint, began, cost, now, entropy);
     }
 
-    /// The endpoint of these that is to be tried next, and when.
+    /// The endpoint in `among` to try next, and when.
     pub(crate) fn next_try(&self, among: &[usize]) -> (usize, Instant) {
         let (endpoint, time) = self.state().health.next_try(among);
         (endpoint, self.started + time.since(Moment::default()))
     }
 
-    /// Shortens the pauses of all endpoints, for requests that wait for a connection.
+    /// Shortens the backoff of all endpoints, for requests that wait for a connection.
     pub(crate) fn hurry(&self) {
         self.state().health.hurry(HURRIED_PAUSE);
     }
 
-    /// Whether it is useless to wait for a connection: every endpoint has failed since this moment, and there
-    /// was time for a restart.
+    /// Whether waiting for a connection is useless: every endpoint has failed after `since`, and a restart would have
+    /// finished by now.
     pub(crate) fn are_away(&self, since: Moment) -> bool {
         let state = self.state();
         let mut causes = state.causes.iter();
@@ -179,7 +179,7 @@ impl Endpoints {
         have_failed && !state.ended.is_some_and(may_restart)
     }
 
-    /// The attempts of a request that has waited in vain for a connection since this moment.
+    /// The failed attempts of a request that got no connection after `since`.
     pub(crate) fn unconnected(&self, since: Moment) -> Vec<Attempt> {
         let duration = self.now().since(since);
         let state = self.state();

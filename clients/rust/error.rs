@@ -10,9 +10,9 @@ use crate::connection_error::{BadAnswer, ConnectionError};
 
 /// Reason why a request failed, or why its outcome is unknown.
 ///
-/// It is that of the last attempt; [`attempts`](Self::attempts) returns all of them. Numbers are fields, so
-/// that no text has to be parsed. After a failed write, [`outcome_is_unknown`](Self::outcome_is_unknown)
-/// returns whether it may have been applied.
+/// The variant describes the last attempt; [`attempts`](Self::attempts) returns all attempts, and [`kind`](Self::kind)
+/// says what to do. Numbers are fields, so that no text has to be parsed. After a failed write,
+/// [`outcome_is_unknown`](Self::outcome_is_unknown) returns whether it may have been applied.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
@@ -92,7 +92,7 @@ impl Error {
     pub fn kind(&self) -> ErrorKind {
         match self {
             _ if self.outcome_is_unknown() => ErrorKind::OutcomeUnknown,
-            // A read has no outcome.
+            // A read, or a write that was not applied: the outcome is not in doubt.
             Self::Refused { refusal, .. } if refusal.leaves_the_outcome_open() => ErrorKind::Retry,
             Self::Refused { refusal, .. } => refusal.kind(),
             Self::Unreachable { .. } | Self::TimedOut { .. } | Self::NoEntropy => ErrorKind::Retry,
@@ -109,7 +109,7 @@ impl Error {
         }
     }
 
-    /// Adds the attempts before those of this error.
+    /// Prepends earlier attempts to this error's attempts.
     pub(crate) fn after(mut self, earlier: Vec<Attempt>) -> Self {
         if let Self::Refused { attempts, .. }
         | Self::Unreachable { attempts }

@@ -13,13 +13,13 @@ use crate::error::Error;
 use crate::exchange::Exchange;
 use crate::time_limit::TimeLimit;
 
-/// The time between two looks at the layout, as in the paper.
+/// Interval between polls of the layout, as in the paper.
 const LOOK_EVERY: Duration = Duration::from_secs(10);
 
-/// The shortest time between two looks: the node that is asked may not know the newest epoch yet.
+/// Minimum interval between polls: the polled node may not know the newest epoch yet.
 const LOOK_PAUSE: Duration = Duration::from_millis(500);
 
-/// The connections for new requests. Those in flight keep the ones that they began with.
+/// The connections for new requests. Requests in flight keep the connections that they started with.
 #[derive(Debug)]
 pub(crate) struct Current(RwLock<Arc<Exchange>>);
 
@@ -37,15 +37,15 @@ impl Current {
     }
 }
 
-/// Asks one node after the other for the layout, for ever, and early after a reply from a newer epoch.
+/// Polls the nodes for the layout, round-robin and forever. A reply from a newer epoch triggers an early poll.
 pub(crate) async fn follow(current: Arc<Current>) {
     loop {
         match refreshed(&current.get()).await {
             Ok(next) => current.replace(next),
-            Err(error) => debug!(%error, "no node has described the layout"),
+            Err(error) => debug!(%error, "could not fetch the layout from any node"),
         }
         sleep(LOOK_PAUSE).await;
-        // The timeout is the usual reason for a look.
+        // The timeout is the normal case.
         let _ = timeout(LOOK_EVERY - LOOK_PAUSE, current.get().outdated()).await;
     }
 }
@@ -69,8 +69,8 @@ async fn refreshed(exchange: &Exchange) -> Result<Exchange, Error> {
     Ok(next.directed_by(directory))
 }
 
-/// The given endpoints and those of the members. The given ones stay: they may be the only ones that can be reached
-/// from here.
+/// The given endpoints plus the members' endpoints. The given endpoints stay: they may be the only ones that this
+/// client can reach.
 fn with_members(given: &[Arc<str>], ring: &RingDescription) -> Vec<Arc<str>> {
     let mut endpoints = given.to_vec();
     for member in &ring.members {

@@ -12,7 +12,7 @@
 //!
 //! carts.put("cart:1001", "milk").content_type("text/plain").await?;
 //!
-//! // Read, change, write: the context names the values that the new one replaces.
+//! // Read, modify, write: the context (vector clock) names the values that the new value replaces.
 //! let cart = carts.get("cart:1001").await?;
 //! let items: Vec<&[u8]> = cart.values.iter().map(|value| &value.bytes[..]).collect();
 //! let all = [&items.join(&b","[..])[..], b",eggs"].concat();
@@ -31,17 +31,35 @@
 //! - After a broken connection, an overloaded node or a missing quorum, a request is retried within its
 //!   deadline, on another endpoint if there is one. Retries have the same request id, so that a write is
 //!   not applied twice.
-//! - Endpoints that fail, time out or are overloaded are put back, for longer each time. They and those that
-//!   are much slower than the others get a single request now and then, unless there is no better one.
-//! - If no node can be reached, requests wait two seconds for one that restarts. In a longer outage they fail
+//! - Endpoints that fail, time out or are overloaded are avoided, with exponential backoff. These endpoints, and
+//!   endpoints much slower than the rest, get only an occasional probe, unless no better endpoint is available.
+//! - If no node is reachable, requests wait two seconds for a node to restart. In a longer outage they fail
 //!   as soon as each endpoint has failed again.
-//! - With [`ClientBuilder::follow_layout`] requests for one key go straight to an owner, also to nodes that joined
-//!   later.
-//! - With [`ClientBuilder::zone`] they go to nodes of the client's own zone.
+//! - [`ClientBuilder::follow_layout`] enables token-aware routing: single-key requests go straight to an owner.
+//! - With [`ClientBuilder::zone`], requests go to nodes of the client's own zone.
 //! - Callers with their own retries can set the request id of a write ([`Put::request_id`]).
-//! - An [`Error`] names each attempt with its endpoint, reason and duration ([`Error::attempts`]). After a
-//!   failed write, [`Error::outcome_is_unknown`] returns whether it may have been applied.
-//! - The failed attempts of a request that got its reply in the end are a `tracing` event at level debug.
+//! - If a request succeeds after failed attempts, those attempts are logged as a `tracing` event at level debug.
+//!
+//! # Errors
+//!
+//! [`Error::kind`] returns an [`ErrorKind`], which says what to do. The client has already retried within the deadline.
+//!
+//! | kind | what to do |
+//! |---|---|
+//! | [`Retry`](ErrorKind::Retry) | send the request again later, as after backpressure or a read timeout |
+//! | [`RetryElsewhere`](ErrorKind::RetryElsewhere) | send the request to another node |
+//! | [`OutcomeUnknown`](ErrorKind::OutcomeUnknown) | the write may be applied: resend with the same id, or read |
+//! | [`FixRequest`](ErrorKind::FixRequest) | change the request: it would fail again |
+//! | [`Conflict`](ErrorKind::Conflict) | resolve the conflict with existing data, such as siblings |
+//! | [`NotAllowed`](ErrorKind::NotAllowed) | do not retry: the cluster refuses this sender or command |
+//!
+//! [`Error::refusal`] returns the node's exact error, and [`Error::attempts`] each attempt's endpoint, cause and time.
+//!
+//! # Reads while all owners are down
+//!
+//! If only fallbacks reply and none of them has the key, a read fails with [`RequestError::NoOwnerReplied`], since the
+//! key may exist on its owners. With [`Get::notfound_ok`] the read returns no values and an empty context instead, so
+//! that a read-modify-write can continue. If the key does exist, that write becomes a sibling of its values.
 //!
 //! # Left to the caller
 //!

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use cartwheel_wire::message::client::{Explain, Got, Sibling};
 use cartwheel_wire::version::Attributes;
 
-/// Opaque token for the known values of one key, issued by a cluster.
+/// Opaque causal context of one key, issued by a cluster: a dotted version vector (Dynamo's vector clock).
 ///
 /// Reads and writes return a context; a write with it replaces the values that it covers. It can be
 /// stored as bytes and does not expire.
@@ -64,7 +64,7 @@ pub struct Object {
     pub values: Vec<Value>,
     /// Context that covers all values: a put with it replaces them.
     pub context: Context,
-    /// True if no owner has replied: the values are only those written while the owners were down.
+    /// True if only fallbacks replied: the values are only those written while the owners were down.
     pub from_fallbacks: bool,
     /// Explain events, if requested.
     pub explain: Option<Box<Explain>>,
@@ -103,8 +103,8 @@ pub struct Written {
     pub context: Context,
     /// Explain events, if requested.
     pub explain: Option<Box<Explain>>,
-    /// Whether an earlier attempt may have been applied too: it is then a separate version until both
-    /// reach the same replica.
+    /// Whether an earlier attempt may have been applied too. That attempt is a separate version until both reach the
+    /// same replica.
     pub in_doubt: bool,
 }
 

@@ -10,7 +10,7 @@ macro_rules! request_options {
                 self
             }
 
-            /// Counts owners only, and no fallbacks, for all numbers of this request.
+            /// Uses a strict quorum for this request: only owners count, not fallbacks.
             pub fn strict(mut self) -> Self {
                 self.options.strict = true;
                 self
@@ -24,7 +24,7 @@ macro_rules! request_options {
 
             #[doc = $kind_doc]
             #[doc = ""]
-            #[doc = "Overrides the bucket's for this request: a number, or majorities by zone."]
+            #[doc = "Overrides the bucket's setting for this request: a number, or majorities by zone."]
             pub fn $kind(mut self, $kind: impl Into<$crate::QuorumKind>) -> Self {
                 self.options.$kind = $kind.into();
                 self
@@ -47,7 +47,7 @@ macro_rules! request_options {
 macro_rules! read_options {
     ($builder:ident) => {
         $crate::options::request_options!($builder:
-            r: "Sets the owners that must reply.",
+            r: "Sets the read consistency level: the replicas that must reply.",
                             pr: "Sets the number of replies that must come from owners, not from fallbacks.");
 
         impl $builder {
@@ -65,7 +65,7 @@ macro_rules! read_options {
 macro_rules! write_options {
     ($builder:ident) => {
         $crate::options::request_options!($builder:
-            w: "Sets the owners that must acknowledge.",
+            w: "Sets the write consistency level: the replicas that must acknowledge.",
                             pw: "Sets the number of acknowledgements that must come from owners, not from fallbacks.",
                             dw: "Sets the number of acknowledgements that must be synced to disk.");
     };

@@ -26,7 +26,6 @@ impl Pauses {
         }
     }
 
-    /// Whether no retry is left.
     pub(crate) fn are_spent(&self) -> bool {
         self.left == 0
     }

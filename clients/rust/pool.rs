@@ -52,7 +52,7 @@ impl Pool {
         tasks
     }
 
-    /// Keeps one connection open, to one of these endpoints.
+    /// Keeps one connection open, to one of the lane's endpoints.
     async fn keep(self: Arc<Self>, lane: Vec<usize>) {
         loop {
             let endpoint = self.next_try(&lane).await;
@@ -124,10 +124,10 @@ impl Pool {
         cause
     }
 
-    /// The connection for a request with these failed attempts, to a preferred endpoint if it is as good as the others.
+    /// The connection for a request with these failed attempts. A preferred endpoint wins among equally healthy ones.
     ///
-    /// Without any it waits for one: until the deadline, or after a longer outage until every endpoint has
-    /// failed once more. Then it returns their failures.
+    /// If no connection is open, waits until the deadline, or in a longer outage until every endpoint has failed once
+    /// more, and then returns the endpoints' failures.
     pub(crate) async fn connection(
         &self,
         failed: &[Attempt],

@@ -73,12 +73,12 @@ impl Put {
     /// All attempts are one write: the value never becomes a sibling of itself, and replacing or
     /// deleting the result of one attempt does so for all. A later attempt then changes nothing.
     ///
-    /// Repeat a write within a minute of its first attempt: a third of the nodes' `repair.max_write_age_ms`. A later attempt,
-    /// or one after its value was replaced and 8 further writes, may be a new write: its value becomes a sibling of the
-    /// newer ones, like any conflict.
+    /// Retry a write within a minute of its first attempt: a third of the maximum write age
+    /// (`repair.max_write_age_ms`). A later attempt may count as a new write, and so may an attempt after the value was
+    /// replaced and 8 further writes followed. Its value then becomes a sibling of the newer values.
     ///
-    /// In a last-writer-wins bucket each request has one stamp for all its retries. A new request has a new stamp, also
-    /// with the same id: at another node it may replace the writes in between.
+    /// In a last-writer-wins bucket, all retries of a request share one timestamp. A new request has a new timestamp,
+    /// even with the same id: at another node it may replace the writes made in between.
     ///
     /// An error covers only the attempts of its own request: if nothing was written
     /// ([`Error::outcome_is_unknown`](crate::Error::outcome_is_unknown)), an earlier request with the

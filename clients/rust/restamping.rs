@@ -1,4 +1,4 @@
-//! Writes that a node asks to stamp again. Only the client may: it alone knows that it still waits (decision 72).
+//! Writes that a node asks to restamp. Only the client may restamp: only it knows that it still waits (decision 72).
 
 use bytes::Bytes;
 use cartwheel_wire::message::Message;
@@ -11,14 +11,14 @@ use crate::route::Route;
 use crate::time_limit::TimeLimit;
 use crate::write_clock::WriteClock;
 
-/// New stamps for one write, which don't count as retries: one for a lost rank, and some for nodes with other times.
+/// Restamps per write, which don't count as retries: one for `Outranked`, and some for nodes whose clocks differ.
 pub(crate) const RESTAMPS_MAX: u32 = 4;
 
 /// A put or a delete.
 pub(crate) trait Stamped {
     fn stamp_and_context(&mut self) -> (&mut Option<Issued>, &mut Bytes);
 
-    /// Changes the write as a refusal asks. Returns false for any other refusal.
+    /// Restamps the write if the refusal asks for it. Returns false otherwise.
     fn restamp(&mut self, refusal: &RequestError, clock: &WriteClock) -> bool {
         let (Some(issued), own) = self.stamp_and_context() else {
             return false;
@@ -29,7 +29,7 @@ pub(crate) trait Stamped {
                 issued.stamp = clock.issue().map_or(issued.stamp, |new| new.stamp);
             }
             RequestError::Outranked { context, time_ms } => {
-                // The estimate may have fallen behind.
+                // The estimate of the cluster time may lag.
                 clock.observe(*time_ms);
                 (issued.is_final, *own) = (true, context.clone())
             }

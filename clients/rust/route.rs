@@ -1,4 +1,4 @@
-//! The way of a request to its reply.
+//! The attempts that led to a reply.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use crate::error::Error;
 
 /// The attempts of a request that got a reply.
 pub(crate) struct Route {
-    /// Those that failed before.
+    /// The attempts that failed before the reply.
     pub(crate) failed: Vec<Attempt>,
     /// The endpoint of the reply.
     pub(crate) endpoint: Arc<str>,

@@ -13,7 +13,7 @@ use crate::entropy::SharedEntropy;
 pub(crate) struct Settings {
     /// The endpoints that the program has given, in order.
     pub(crate) given: Vec<Arc<str>>,
-    /// These, and those of members that the client has heard of.
+    /// The given endpoints, plus the endpoints of discovered members.
     pub(crate) endpoints: Vec<Arc<str>>,
     /// The zone whose nodes are preferred.
     pub(crate) zone: Option<String>,
@@ -31,7 +31,6 @@ pub(crate) struct Settings {
 }
 
 impl Settings {
-    /// The same settings for other endpoints.
     pub(crate) fn with_endpoints(&self, endpoints: Vec<Arc<str>>) -> Self {
         Self {
             endpoints,

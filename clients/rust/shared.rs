@@ -33,7 +33,6 @@ impl Shared {
         })
     }
 
-    /// The exchange of requests and replies.
     pub fn exchange(&self) -> Arc<Exchange> {
         self.current.get()
     }
@@ -52,7 +51,6 @@ pub struct Target {
 }
 
 impl Target {
-    /// The exchange of requests and replies.
     pub fn exchange(&self) -> Arc<Exchange> {
         self.shared.exchange()
     }
@@ -62,7 +60,6 @@ impl Target {
         self.shared.time(timeout)
     }
 
-    /// A new id for a write.
     pub fn new_request_id(&self) -> RequestId {
         self.exchange().settings.entropy.request_id()
     }

@@ -27,7 +27,6 @@ impl TimeLimit {
         self.began + self.timeout
     }
 
-    /// Time since the start.
     pub(crate) fn elapsed(&self) -> Duration {
         self.began.elapsed()
     }

@@ -14,13 +14,13 @@ pub(crate) struct WriteClock(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
-    /// The last time that a node has told, and when it arrived: so the estimate is never ahead.
+    /// The last cluster time that a node reported, and when it arrived. The estimate is therefore never ahead.
     reading: Option<(Stamp, Instant)>,
     last: Stamp,
 }
 
 impl WriteClock {
-    /// Takes the time of the cluster; zero tells nothing.
+    /// Records the cluster time from a node; zero means unknown.
     pub(crate) fn observe(&self, time_ms: u64) {
         if time_ms > 0 {
             let stamp = Stamp::next(WallTime(time_ms), Stamp::ZERO);
@@ -28,7 +28,7 @@ impl WriteClock {
         }
     }
 
-    /// The same after a stamp was refused: the next one may be below the last.
+    /// Records the cluster time after a refused stamp: the next stamp may be below the last.
     pub(crate) fn correct(&self, time_ms: u64) {
         self.observe(time_ms);
         self.state().last = Stamp::ZERO;

@@ -13,7 +13,7 @@ use crate::network::{Outage, Wires};
 const STORE_FAILED: &str = "the store failed to ";
 
 /// What a node says that ends because the others have gone on without it.
-const FORCE_REMOVED: &str = "was declared lost";
+const FORCE_REMOVED: &str = "was force-removed";
 
 /// How long a node that gave up stays down, at most, in milliseconds.
 const DOWN_MS_MAX: u64 = 1_000;

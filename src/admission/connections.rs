@@ -1,4 +1,4 @@
-//! The connections of one listener, and the choice of one to close for a new one.
+//! The connections of one listener, and their eviction when the listener is full.
 //!
 //! ```text
 //!   up to 3/4 full    no connection is closed, however long it is idle
@@ -19,11 +19,10 @@ use std::time::Duration;
 use super::ClientAddress;
 use crate::time::Moment;
 
-/// The limits of a listener.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ConnectionLimits {
     pub connections_max: usize,
-    /// The idle timeout while connections are scarce.
+    /// The idle timeout while the table is over 3/4 full.
     pub idle_timeout: Duration,
 }
 
@@ -38,7 +37,6 @@ impl<C: Connection> Connection for Arc<C> {
     }
 }
 
-/// The activity of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Activity {
     /// The handshake is not complete.
@@ -57,7 +55,7 @@ pub struct ConnectionId(u64);
 pub struct Admitted<C> {
     /// Its id, for [`Connections::remove`].
     pub id: ConnectionId,
-    /// The connection that it replaces; the caller closes it.
+    /// The evicted connection; the caller closes it.
     pub replaced: Option<C>,
 }
 
@@ -67,8 +65,8 @@ pub struct Connections<C> {
     limits: ConnectionLimits,
     next: u64,
     entries: BTreeMap<ConnectionId, Entry<C>>,
-    /// The connections of each address in the order of closing, as of the last check. Connections only
-    /// move back in it, so only the first needs a new check.
+    /// The connections of each address in eviction order, as of the last check. Connections only move back in this
+    /// order, so only the first needs a new check.
     queues: BTreeMap<ClientAddress, BTreeSet<Rank>>,
 }
 
@@ -79,7 +77,7 @@ struct Entry<C> {
     connection: C,
 }
 
-/// The order of closing: connections before their handshake first, then by last activity.
+/// The eviction order: connections before their handshake first, then by last activity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
     identified: bool,
@@ -138,8 +136,7 @@ impl<C: Connection> Connections<C> {
         Some(entry.connection)
     }
 
-    /// Removes connections past the idle timeout, the longest idle first, until connections are no
-    /// longer scarce.
+    /// Removes connections past the idle timeout, the longest idle first, until the table is at most 3/4 full.
     pub fn sweep(&mut self, now: Moment) -> Vec<C> {
         let scarce_from = self.limits.connections_max / 4 * 3;
         let surplus = self.entries.len().saturating_sub(scarce_from);
@@ -163,18 +160,16 @@ impl<C: Connection> Connections<C> {
         self.queues.get(&address).map_or(0, BTreeSet::len)
     }
 
-    /// The number of connections.
     pub fn len(&self) -> usize {
         self.entries.len()
     }
 
-    /// Whether the table is empty.
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 
-    /// The connection to replace for a new one of this address. The new one counts already: two
-    /// addresses with equal counts would otherwise close each other's busy connections in turn.
+    /// The connection to evict for a new one of this address. The new one counts already: two addresses with equal
+    /// counts would otherwise evict each other's busy connections in turn.
     fn victim(&mut self, newcomer: ClientAddress, now: Moment) -> Option<ConnectionId> {
         let own = self.of(newcomer) + 1;
         let most = self.queues.values().map(BTreeSet::len).max()?.max(own);

@@ -1,6 +1,5 @@
-//! Detection of duplicate nodes: two live processes with one node id (an empty or a copied data
-//! directory behind the same configuration). The one that replies at the member's address is the node;
-//! any other is refused.
+//! Detection of duplicate nodes: two live processes with one node id (the same configuration with an empty or a copied
+//! data directory). The process that replies at the member's address is the node; any other is refused.
 //!
 //! An admitted duplicate would count as the first: reads at the first would miss writes that only the
 //! duplicate has acknowledged. Only a probe shows whether the first is alive: a restarted process is a
@@ -12,7 +11,6 @@ use crate::node::IncarnationId;
 /// The decision on a member's handshake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Admission {
-    /// The member is admitted.
     Admit,
     /// Another incarnation was connected at the member's address. Probe it first: a reply refuses the
     /// handshake. Without a reply close its link, so that the next process at the address decides.

@@ -14,12 +14,11 @@ pub struct FileNeeds {
     pub shards: u16,
 }
 
-/// The shares of one limit.
+/// The division of the open-file limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FileBudget {
     /// For client connections: as configured, or fewer.
     pub connections: u32,
-    /// For the store.
     pub store: u64,
     /// For links to other nodes, event loops, listeners and logs.
     pub node: u64,

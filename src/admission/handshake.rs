@@ -14,7 +14,6 @@ use crate::node::{ClusterId, NodeId};
 /// One of a node's two listeners.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ListenerKind {
-    /// For clients.
     Client,
     /// For nodes.
     Bridge,
@@ -36,14 +35,14 @@ pub struct HandshakeCheck<'a> {
     pub node: NodeId,
     pub cluster: ClusterId,
     pub layout: &'a Layout,
-    /// The members that it knows.
+    /// The members that this node knows.
     pub members: &'a MemberList,
     /// The settings that all nodes must share.
     pub settings: &'a FixedSettings,
 }
 
-/// Whether the cluster has gone on without a node, which then has to end: under its old layout it would acknowledge writes
-/// that no member gets, and hand on values that are deleted since. A removed node is welcome as long as it owns data.
+/// Whether a node was force-removed and must stop: under its old layout it would acknowledge writes that no member
+/// gets, and resurrect deleted values. A removed node is still admitted while the layout lists it.
 pub fn is_shut_out(node: NodeId, layout: &Layout, members: &MemberList) -> bool {
     let is_removed = layout.member(node).is_none() && members.is_lost(node);
     (is_removed || layout.lineage().has_lost(node))
@@ -105,7 +104,7 @@ impl HandshakeCheck<'_> {
         }
     }
 
-    /// Any node of the cluster may join it, so an unknown one is welcome.
+    /// Any node with the cluster's id may join, so an unknown node is admitted.
     fn check_node(&self, peer: NodeId) -> Result<(), RequestError> {
         if peer == self.node {
             return Err(self.refuses(format!("{peer} is its own id")));
@@ -168,7 +167,7 @@ fn check_lengths(hello: &Hello) -> Result<(), RequestError> {
     }
 }
 
-/// The bytes of a cluster's id.
+/// The length of a cluster id in bytes.
 const CLUSTER_LEN: usize = 16;
 
 #[cfg(test)]
@@ -325,7 +324,7 @@ mod tests {
     fn the_node_itself_and_removed_nodes_without_data_are_refused() {
         let own = 7_u128.to_be_bytes();
         let check = |peer| check(&hello(Some(&own), node(peer)), ListenerKind::Bridge);
-        for (peer, said) in [(1, "is its own id"), (9, "was declared lost")] {
+        for (peer, said) in [(1, "is its own id"), (9, "was force-removed")] {
             let refused = check(peer).unwrap_err().to_string();
             assert!(refused.contains(&format!("node-{peer} {said}")));
         }

@@ -1,4 +1,4 @@
-//! Rate limit for log lines about scarce connections: thousands may be refused in a second.
+//! Rate limit for log lines about evicted and refused connections: thousands may be refused in a second.
 
 use std::time::Duration;
 
@@ -10,9 +10,8 @@ const INTERVAL: Duration = Duration::from_secs(60);
 /// The counts since the last line.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Summary {
-    /// Connections that were replaced.
+    /// Connections that were evicted.
     pub closed: u64,
-    /// Connections that were refused.
     pub refused: u64,
 }
 

@@ -1,27 +1,27 @@
-//! The number of deliveries at the same time, so that clients don't feel them.
+//! The concurrency limit of background deliveries, which keeps them from slowing client requests.
 //!
-//! As in Dynamo (section 6.5), background work gets its share by feedback from the latency of clients'
-//! requests: a few deliveries more as long as hardly any request is slow, half as many once too many are.
+//! As in Dynamo (section 6.5), the limit follows the latency of client requests: it rises by a step while few requests
+//! are slow, and is halved once too many are.
 //! This rule finds a fair share of an unknown capacity (Chiu and Jain, "Analysis of the increase and
 //! decrease algorithms for congestion avoidance in computer networks", 1989).
 
 use crate::limits::HANDOFFS_MAX;
 
-/// One request in so many may be slow: the controller watches the 98th percentile.
+/// One in this many requests may be slow: the controller watches the 98th percentile.
 const REQUESTS_PER_SLOW_ONE: u64 = 50;
 
-/// One delivery in so many may fail: more mean that the owner or its credits are at their limit.
+/// One in this many deliveries may fail: more failures mean that the owner is overloaded or out of credits.
 const DELIVERIES_PER_FAILURE: u64 = 4;
 
-/// The first number, and what each pull without slow requests adds.
+/// The initial limit, and its increase after each pull without slow requests.
 const STEP: u16 = HANDOFFS_MAX / 16;
 
-/// Requests of clients since the node's start.
+/// Counts of client requests since the node's start.
 #[derive(derive_more::AddAssign, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ClientLoad {
-    /// Those with a reply.
+    /// Requests that got a reply.
     pub answered: u64,
-    /// Those whose reply took too long.
+    /// Requests whose reply took too long.
     pub slow: u64,
 }
 
@@ -30,7 +30,7 @@ pub struct ClientLoad {
 pub struct RemoteLoad(Option<(u64, u64)>);
 
 impl RemoteLoad {
-    /// Takes the peer's answered and slow requests since its start. Returns those since the last call.
+    /// Takes the peer's answered and slow requests since its start. Returns the increase since the last call.
     pub fn observe(&mut self, (answered, slow): (u64, u64)) -> ClientLoad {
         let before = self.0.replace((answered, slow)).unwrap_or((answered, slow));
         ClientLoad {
@@ -40,12 +40,12 @@ impl RemoteLoad {
     }
 }
 
-/// The outcome of some deliveries.
+/// The outcome of a batch of deliveries.
 #[derive(derive_more::AddAssign, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Delivered {
     /// Records that were sent to an owner.
     pub tried: u32,
-    /// Those that it has stored.
+    /// Records that the owner has stored.
     pub delivered: u32,
 }
 
@@ -53,9 +53,9 @@ pub struct Delivered {
 #[derive(Debug)]
 pub struct ConcurrencyLimit {
     at_once: u16,
-    /// Whether the last pull slowed requests of clients down.
+    /// Whether the last pull slowed client requests.
     is_yielding: bool,
-    /// The requests until the last pull.
+    /// The request counts at the last pull.
     seen: ClientLoad,
 }
 
@@ -75,12 +75,12 @@ impl ConcurrencyLimit {
         self.at_once
     }
 
-    /// Whether it goes slower for the sake of clients.
+    /// Whether the limit was lowered because client requests were slow.
     pub fn is_yielding(&self) -> bool {
         self.is_yielding
     }
 
-    /// Takes the outcome of deliveries, and the requests of clients until its end.
+    /// Adjusts the limit to the outcome of a batch, and the client request counts at its end.
     pub fn observe(&mut self, outcome: Delivered, requests: ClientLoad) {
         let seen = std::mem::replace(&mut self.seen, requests);
         let answered = requests.answered.saturating_sub(seen.answered);

@@ -6,13 +6,13 @@ use std::time::Duration;
 use super::{ClientLoad, Rate, StepReport, Throttle};
 use crate::time::Moment;
 
-/// After so long without a step the throttle starts over, and assumes client load until it has measured none.
+/// After this long without a step the throttle resets, and assumes client load until it measures none.
 const IDLE_AFTER: Duration = Duration::from_secs(5);
 
-/// What a job says of its current task.
+/// The progress that a job reports of its current task.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct JobProgress {
-    /// Records that are done. The scheduler adds those of each step.
+    /// Records that are done. The scheduler adds the records of each step.
     pub done: u64,
     /// Zero if unknown.
     pub total: u64,
@@ -25,7 +25,7 @@ pub(super) struct Job {
     pub(super) waits_for: Option<String>,
     pub(super) bytes: Rate,
     records: Rate,
-    /// The client requests of the peers that its steps have met.
+    /// The client requests that peers have reported to the job's steps.
     remote: ClientLoad,
     last_step: Option<Moment>,
     delay: Duration,
@@ -40,7 +40,7 @@ impl Job {
         delay.saturating_sub(self.idle_for(now))
     }
 
-    /// Whether the rate limit blocks it, and not only the delay for clients.
+    /// Whether the rate limit blocks the job, and not only the delay under client load.
     pub(super) fn is_limited(&self, limit: Option<NonZeroU64>, now: Moment) -> bool {
         self.time_to_pay(limit) > self.idle_for(now)
     }

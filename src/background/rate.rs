@@ -1,11 +1,11 @@
-//! The rate of the deliveries to an owner.
+//! A rate per second over a sliding window.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use crate::time::Moment;
 
-/// The time over which the rate is an average: a few pulls of an owner.
+/// The window of the average: it spans a few pulls of an owner.
 const WINDOW: Duration = Duration::from_secs(10);
 
 /// Deliveries within this time are counted together.
@@ -19,7 +19,6 @@ pub struct Rate {
 }
 
 impl Rate {
-    /// Notes deliveries.
     pub fn add(&mut self, delivered: u64, now: Moment) {
         match self.slots.back_mut() {
             Some((start, count)) if now.since(*start) < SLOT => *count += delivered,

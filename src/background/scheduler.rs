@@ -17,11 +17,11 @@ use crate::time::Moment;
 const STEPS_MAX: usize = 4;
 const STEPS_MAX_UNDER_LOAD: usize = 2;
 
-/// A step that takes longer waits for a slow peer, and no longer holds up other jobs. It is also the longest time until
-/// the scheduler notices changed settings.
+/// A longer step is waiting for a slow peer, and frees its slot for other jobs. This is also the longest time until the
+/// scheduler notices changed settings.
 const OVERDUE_AFTER: Duration = Duration::from_millis(250);
 
-/// A job counts as running for so long after a step.
+/// A job counts as running for this long after a step.
 const RUNNING_FOR: Duration = Duration::from_secs(1);
 
 /// The permission for one step.
@@ -32,7 +32,7 @@ pub struct Grant {
     pub size: u16,
     /// The deliveries that the step may have in flight, at least one.
     pub concurrency: u16,
-    /// Whether clients would feel a long step.
+    /// Whether the node is under client load, which a long step would slow.
     pub is_under_load: bool,
 }
 
@@ -41,7 +41,7 @@ pub struct Grant {
 #[error("the job is paused: run `cartwheel jobs resume {0}`")]
 pub struct Paused(pub JobKind);
 
-/// `W` is the caller's handle on a job that waits.
+/// `W` is the caller's handle on a waiting job.
 #[derive(Debug)]
 pub struct Scheduler<W> {
     settings: JobSettings,
@@ -54,7 +54,7 @@ pub struct Scheduler<W> {
 }
 
 impl<W> Scheduler<W> {
-    /// `scrub_bytes_per_second` holds unless an operator has throttled the scrub.
+    /// `scrub_bytes_per_second` applies unless an operator has throttled the scrub.
     pub fn new(scrub_bytes_per_second: u64) -> Self {
         Self {
             settings: JobSettings::default(),
@@ -80,7 +80,7 @@ impl<W> Scheduler<W> {
         self.waiting.retain(|_, waiter| !has_left(waiter));
     }
 
-    /// Forgets all requests and running steps, after a restart of the owner.
+    /// Drops all requests and running steps, after a restart of the scheduler's actor.
     pub fn clear(&mut self) {
         self.waiting.clear();
         self.running.clear();
@@ -122,7 +122,7 @@ impl<W> Scheduler<W> {
         }
     }
 
-    /// Ends a step. One without a report has moved no records. `local` counts the client requests of this node.
+    /// Ends a step; without a report it has moved no records. `local` counts the client requests of this node.
     pub fn finish(
         &mut self,
         step: u64,
@@ -140,7 +140,7 @@ impl<W> Scheduler<W> {
         self.jobs[kind as usize].progress = progress;
     }
 
-    /// Takes what a job waits for between its steps; `None` if it is idle then.
+    /// Sets the reason why a job waits between its steps; `None` if it is idle.
     pub fn set_wait(&mut self, kind: JobKind, waits_for: Option<String>) {
         self.jobs[kind as usize].waits_for = waits_for;
     }

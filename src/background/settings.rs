@@ -1,4 +1,4 @@
-//! What operators have set for the jobs of all nodes.
+//! The pauses and rate limits that operators have set for the jobs of all nodes.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU64;

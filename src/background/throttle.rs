@@ -1,65 +1,65 @@
-//! The steps of a long copy, so that clients hardly wait behind them (decision 60).
+//! The step size and delay of a background job, so that client requests hardly wait for it (decision 60).
 //!
-//! A step takes a fixed time, for a round trip and a sync like a client's write, and a time for its records. Beside
-//! clients the second is kept below the first. Small probes measure the fixed time, as BBR measures that of an empty
-//! path (Cardwell et al., "BBR: Congestion-Based Congestion Control", 2016), so no setting depends on network or disk.
+//! A step has a fixed cost (a round trip and a sync, like a client's write) and a cost for its records. Under client
+//! load the throttle keeps the cost of the records below the fixed cost. Small probes measure the fixed cost, as in BBR
+//! (Cardwell et al., "BBR: Congestion-Based Congestion Control", 2016), so no setting depends on network or disk.
 
 use std::time::Duration;
 
 use super::{ClientLoad, ConcurrencyLimit, Delivered};
 use crate::time::Moment;
 
-/// One step in so many is a probe.
+/// One in this many steps is a probe.
 const STEPS_PER_PROBE: u64 = 16;
 
 /// The size of a probe, and of the smallest step.
 const PROBE: f64 = 1.0;
 
-/// Slow requests alone make no step smaller than this: they may be slow for their distance, and a copy has to end.
+/// Slow requests alone shrink no step below this size: distance may be their cause, and a transfer has to finish.
 const BOUND_MIN: u16 = 16;
 
-/// A step of so few records is never too long. Where most leaves are empty a probe syncs nothing, and any step that does
-/// would seem so.
+/// A step with at most this many records never counts as too long. Where most leaves are empty a probe syncs nothing,
+/// so any step that syncs would seem too long.
 const RECORDS_MIN: u64 = 16;
 
 /// The factor by which the size changes with each step.
 const GAIN: f64 = 1.1;
 
-/// A fixed time of zero, from a coarse clock, can still rise.
+/// Lets a fixed cost of zero, measured with a coarse clock, rise again.
 const RISE_MIN: Duration = Duration::from_micros(100);
 
-/// The longest rest of an urgent copy. A longer step has mostly waited for network or disk, which has cost clients nothing.
+/// The longest delay with a delay factor of 1. A longer step has mostly waited for I/O, which costs clients nothing.
 const DELAY_MAX: Duration = Duration::from_millis(2);
 
-/// There are clients if so many requests come in this time. A health check alone slows nothing down.
+/// This many requests within `WINDOW` count as client load. A health check alone throttles nothing.
 const WINDOW_REQUESTS: u64 = 10;
 const WINDOW: Duration = Duration::from_millis(250);
 
 /// What one step of a job has done.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct StepReport {
-    /// The records that it has processed.
+    /// The records that the step has processed.
     pub outcome: Delivered,
-    /// The records that it has read to compare them.
+    /// The records that the step has read for anti-entropy.
     pub read: u64,
     /// The bytes that count against the rate limit.
     pub bytes: u64,
     /// The client requests of the peer since the last step.
     pub remote: ClientLoad,
-    /// Under client load the next step waits so many times as long as this one took.
+    /// Under client load, the delay before the next step is this multiple of the step's duration.
     pub delay_factor: u32,
 }
 
-/// Controls the size of the steps of one copy, and the rests between them.
+/// Controls the size of a job's steps, and the delay between them.
 #[derive(Debug)]
 pub struct Throttle {
-    /// The upper bound, by slow requests and failed deliveries.
+    /// The upper bound of the size, which slow requests and failed deliveries lower.
     bound: ConcurrencyLimit,
     size: f64,
     steps: u64,
-    /// The smoothed time of a probe.
+    /// The smoothed duration of a probe: the fixed cost of a step.
     fixed: Option<Duration>,
-    /// The start of the window, and the requests until then.
+    /// The start of the window, and the request count at that time.
     window: Option<(Moment, u64)>,
     is_under_load: bool,
 }
@@ -88,7 +88,7 @@ impl Throttle {
         }
     }
 
-    /// Whether slow requests of clients hold it up.
+    /// Whether slow client requests throttle the job.
     pub fn is_yielding(&self) -> bool {
         self.bound.is_yielding()
     }

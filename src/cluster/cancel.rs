@@ -1,12 +1,12 @@
-//! The cancellation of an open change of the layout (decision 70).
+//! The cancellation of an open layout change (decision 70).
 //!
 //! ```text
 //!   copying ── a majority of the old members confirm ──► reading new: too late
 //!           └─ half of them cancel ────────────────────► the next epoch, with the old owners
 //! ```
 //!
-//! Each old member casts one durable vote on a change, so at most one of the two happens. Until then the old owners
-//! have every acknowledged write, and serve all reads.
+//! Each old member casts one durable vote on a change, so at most one outcome happens. Until the vote is decided, the
+//! old owners have every acknowledged write, and serve all reads.
 
 use std::collections::BTreeSet;
 
@@ -39,19 +39,18 @@ impl ChangeVote {
         encode(self)
     }
 
-    /// Reads a stored form.
     pub fn parse(bytes: &Bytes) -> Result<Self, DecodeError> {
         decode(Kind(0), bytes)
     }
 
-    /// Whether a node with this vote and view may cast the wanted one. It may repeat its vote.
+    /// Whether a node with this vote and view may cast `wanted`. A node may repeat its vote.
     pub fn allows(self, wanted: Self, own: View) -> bool {
         let (epoch, phase) = (wanted.epoch, Phase::Copying);
         self == wanted || self.epoch < epoch && own <= View { epoch, phase }
     }
 
-    /// Whether a node with this vote must refuse the new buckets of a layout: the epoch that cancels it may lack them,
-    /// and their creation needs a majority of the old members.
+    /// Whether a node with this vote must refuse the new buckets of a layout: the cancelling epoch may lack these
+    /// buckets, and their creation needs a majority of the old members.
     pub fn refuses_metadata_of(self, other: &LayoutState, own: &LayoutState) -> bool {
         let is_cancelled = self.cancels && self.epoch == other.epoch.number;
         let has_more = other.epoch.metadata.revision > own.epoch.metadata.revision;
@@ -62,40 +61,34 @@ impl ChangeVote {
 /// Why a change can't be cancelled.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CancelError {
-    /// The newest change is settled.
-    #[error("epoch {epoch} is settled, so there is no change to cancel: {WAY_ON}")]
+    /// No layout change is open.
+    #[error("epoch {epoch} is stable, so there is no layout change to cancel: {WAY_ON}")]
     Stable { epoch: u64 },
-    /// Reads may have turned to the new owners.
+    /// Reads may have switched to the new owners.
     #[error(
-        "the new owners of epoch {epoch} have copied their data, so it is too late to cancel: let the change settle, then {WAY_ON}"
+        "the new owners of epoch {epoch} have finished their transfers, so it is too late to cancel: wait until the layout is stable, then {WAY_ON}"
     )]
-    TooLate {
-        /// The epoch of the change.
-        epoch: u64,
-    },
-    /// The commit has given up a majority of the members, or all owners of some keys.
+    TooLate { epoch: u64 },
+    /// The commit has force-removed a majority of the members, or all owners of some keys.
     #[error(
-        "epoch {epoch} has given up lost members that the layout before it needs, so it can't be cancelled: start or remove the nodes that it waits for"
+        "epoch {epoch} has force-removed members that the previous layout needs, so it can't be cancelled: start or remove the nodes that the change waits for"
     )]
-    Irreversible {
-        /// The epoch of the change.
-        epoch: u64,
-    },
-    /// The votes of members that don't reply decide.
+    Irreversible { epoch: u64 },
+    /// The outcome depends on members that did not reply.
     #[error(
-        "{cancelled} of the {voters} old members have cancelled, half of them must, and {silent} did not reply: start these or give them up with `cluster remove`, then cancel again"
+        "{cancelled} of the {voters} old members have cancelled, but at least half must, and {silent} did not reply: start these members or force-remove them with `cluster remove`, then cancel again"
     )]
     TooFew {
         /// The members that have voted to cancel.
         cancelled: usize,
-        /// Those without a reply.
+        /// The members that did not reply.
         silent: usize,
         /// The old members that are not removed.
         voters: usize,
     },
 }
 
-const WAY_ON: &str = "`cluster join` the nodes that are to own the data, `cluster remove` those that are lost, and `cluster commit`, with `--without` if most members are lost";
+const WAY_ON: &str = "`cluster join` the nodes that should own the data, `cluster remove` the lost nodes, and `cluster commit`, with `--without` if most members are lost";
 
 impl From<CancelError> for RequestError {
     fn from(error: CancelError) -> Self {
@@ -105,7 +98,7 @@ impl From<CancelError> for RequestError {
 }
 
 impl Ring {
-    /// The members before the open change that are not lost.
+    /// The members of the epoch before the open change, without the force-removed ones.
     pub fn change_voters(&self, is_lost: impl Fn(NodeId) -> bool) -> BTreeSet<NodeId> {
         let former = self.layout.state().former.iter();
         let members = former.flat_map(|former| &former.members);
@@ -115,7 +108,7 @@ impl Ring {
             .collect()
     }
 
-    /// Whether the old owners of the open change have every acknowledged write, and a layout to go back to.
+    /// Whether the old owners of the open change have every acknowledged write, and their layout can be restored.
     pub(super) fn is_reversible(&self) -> bool {
         let (state, lost) = (self.layout.state(), self.layout.lost());
         let is_same_lineage = state
@@ -138,7 +131,7 @@ impl Ring {
     }
 
     /// The layout that cancels the open change, if the votes suffice. `cancelled` has the layout of each voter that has
-    /// cancelled, `confirmed` counts those that refused to.
+    /// cancelled; `confirmed` counts the voters that have confirmed the change instead.
     pub fn cancelled(
         &self,
         cancelled: &[LayoutState],
@@ -158,7 +151,7 @@ impl Ring {
                 voters,
             });
         }
-        // One of them has each bucket that was created meanwhile.
+        // Each bucket that was created during the change is known to at least one of these voters.
         let known = cancelled.iter().map(|state| &state.epoch);
         let known = known.filter(|known| known.number == epoch);
         let newest = known.fold(&state.epoch, |newest, known| {
@@ -175,8 +168,7 @@ impl Ring {
         })
     }
 
-    /// The entries of the member list that drop what was staged for a change that is cancelled now. Nodes that were to
-    /// join keep running.
+    /// The member list entries that undo the staged commands of a cancelled change. Joining nodes keep running.
     pub fn unstaged(&self, list: &MemberList) -> Vec<Member> {
         let mut members = self.cleared(list);
         for member in &mut members {
@@ -189,11 +181,11 @@ impl Ring {
     }
 }
 
-/// Depends on neither node nor time, so that two operators who cancel at once get the same epoch.
+/// Depends on neither node nor time, so two operators who cancel at once get the same epoch.
 fn back_to(former: &Epoch, open: &Epoch) -> Epoch {
     let number = open.number + 1;
     let is_member = |node| former.members.iter().any(|member| member.node == node);
-    // The new owners may have writes that were acknowledged with their help.
+    // The new owners may hold writes whose quorum they were part of.
     let new = open.members.iter().map(|member| member.node);
     let new = new.map(|node| FormerMember {
         node,

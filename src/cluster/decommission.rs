@@ -1,7 +1,7 @@
-//! Nodes that have left, and may still have records that nobody else has: such as a write that one of them has
-//! acknowledged alone while it was cut off.
+//! Decommissioned nodes that may still hold the only copy of a record, such as a write that the node acknowledged alone
+//! during a network partition.
 //!
-//! Deletes are not forgotten without them, and origins not closed, until each has handed its records on.
+//! Tombstone GC and the closing of origins include each such node until it has drained its records.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ use crate::node::NodeId;
 use crate::ring::Ring;
 
 impl Ring {
-    /// The nodes that have left and may still have records.
+    /// The decommissioned nodes that may still hold records.
     pub fn decommissioned<'a>(
         &'a self,
         list: &'a MemberList,
@@ -21,7 +21,7 @@ impl Ring {
     }
 
     /// The peers of a node's anti-entropy and GC: the other members, and decommissioned nodes that may still have
-    /// records. A node that waits to join has none, and must neither hold up GC nor count for it.
+    /// records. A node that waits to join has no records, and must neither block GC nor count for it.
     pub fn exchange_peers(&self, node: NodeId, list: &MemberList) -> Vec<NodeId> {
         let members = self.layout.members().iter().map(|member| member.node);
         let decommissioned = self.decommissioned(list).map(|former| former.node);
@@ -31,19 +31,19 @@ impl Ring {
             .collect()
     }
 
-    /// Whether a node has data, or may have some that it has not handed on.
+    /// Whether a node is a member, or is decommissioned and may not be drained yet.
     pub fn may_have_data(&self, node: NodeId, list: &MemberList) -> bool {
         let mut decommissioned = self.decommissioned(list);
         self.layout.member(node).is_some() || decommissioned.any(|former| former.node == node)
     }
 
-    /// Whether a node was told to leave, owns nothing, and has handed on all that it had.
+    /// Whether a node is decommissioned, owns nothing, and has drained all its records.
     pub fn has_left(&self, node: NodeId, list: &MemberList) -> bool {
         let state = list.get(node).map(|member| member.command.state);
         state == Some(MemberState::Leaving) && !self.may_have_data(node, list)
     }
 
-    /// Whether a node was told to leave, and has reported that it has no record in the newest epoch.
+    /// Whether a node is decommissioned, and has reported that it holds no record in the newest epoch.
     pub fn is_drained(&self, node: NodeId, list: &MemberList) -> bool {
         let view = self.layout.view();
         let leaving = list
@@ -55,8 +55,8 @@ impl Ring {
         is_empty && view.phase == Phase::Stable && self.layout.member(node).is_none()
     }
 
-    /// Whether a node may end for good: it is drained, and a majority of the members have the same entry of it, by their
-    /// digests. So they have its report, without which no delete would be forgotten again, and no command to join.
+    /// Whether a node may stop permanently: it is drained, and the digests of a majority of the members show its
+    /// current entry. That majority then has the drain report, which tombstone GC needs, and no command to join.
     pub fn may_end(
         &self,
         node: NodeId,
@@ -68,7 +68,7 @@ impl Ring {
         self.is_drained(node, list) && 2 * informed > self.layout.members().len()
     }
 
-    /// Those of the next epoch, which has these members and this number.
+    /// Former members that may still hold data in the next epoch, which has the members `next` and the number `since`.
     pub(super) fn next_decommissioned(
         &self,
         next: &[LayoutMember],
@@ -87,7 +87,7 @@ impl Ring {
     }
 }
 
-/// Whether a node has neither reported that nothing is left, nor was declared lost.
+/// Whether a former member has neither reported that it is drained, nor been force-removed.
 fn may_have_records(former: &FormerMember, list: &MemberList) -> bool {
     let member = list.get(former.node);
     let published = member.and_then(|member| member.published.as_ref());

@@ -1,4 +1,4 @@
-//! The layout with which the members go on that are left when a majority is lost for good (decision 52).
+//! The layout with which the survivors continue after a majority of the members is permanently lost (decision 52).
 
 use super::{PlanError, StageError};
 use crate::layout::Epoch;
@@ -8,54 +8,52 @@ use crate::membership::MemberList;
 use crate::node::NodeId;
 use crate::ring::Ring;
 
-/// Why the cluster does not go on without some members.
+/// Why the cluster can't force-remove the named members.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SurvivorsError {
-    /// Nothing is lost with the node.
-    #[error("{node} is no member of the layout: name members only")]
+    /// The named node is not a member.
+    #[error("{node} is not a member of the layout: name members only")]
     NoMember { node: NodeId },
-    /// The others can't decide without members that are down as well.
+    /// The survivors can't decide, because further members are down.
     #[error(
-        "{} did not reply either, and the others can't decide without them: {up} of {members} members are up. Name all that are lost for good, and start the others first",
+        "{} did not reply either, so too few members can vote: {up} of {members} members are up. Name every permanently lost member, and start the other members first",
         names(.down)
     )]
     OthersDown {
         /// The members that don't reply and are not named.
         down: Vec<NodeId>,
-        /// Those that reply.
+        /// The number of members that reply.
         up: usize,
-        /// All members.
         members: usize,
     },
-    /// The others can decide as ever, and keep to one layout whatever happens.
+    /// The survivors are a majority, so they can use a normal commit, which never splits the cluster.
     #[error(
-        "the other {left} of {members} members are a majority: give the lost ones up with `cluster remove`, and commit without naming them"
+        "the other {left} of {members} members are a majority: force-remove the lost members with `cluster remove`, then commit without naming them"
     )]
     MajorityLeft {
         /// The members that are not named.
         left: usize,
-        /// All members.
         members: usize,
     },
-    /// Nobody would be left.
+    /// No member would remain.
     #[error(
-        "no member would be left: name only those that are lost, or `cluster join` the nodes that are to take their place"
+        "no member would be left: name only the lost members, or `cluster join` their replacements"
     )]
     NobodyLeft,
-    /// This node or others are in the middle of a change.
+    /// A layout change is still open.
     #[error(transparent)]
     Plan(#[from] PlanError),
     /// The node does not know the newest layout.
     #[error(transparent)]
     Outdated(#[from] StageError),
-    /// The others can't share the partitions.
+    /// The survivors can't share the partitions.
     #[error(transparent)]
     Claim(#[from] ClaimError),
 }
 
 impl Ring {
-    /// The first epoch of a new lineage, without these members. Its buckets may have fewer owners than before. Other
-    /// members may be down as well.
+    /// The first epoch of a new lineage, without the `lost` members. Its buckets may have fewer owners than before.
+    /// `down` lists further members that don't reply.
     pub fn plan_without(
         &self,
         list: &MemberList,
@@ -91,7 +89,7 @@ impl Ring {
         match left {
             0 if list.active().next().is_none() => Err(SurvivorsError::NobodyLeft),
             0 => Ok(()),
-            // All that are left have to agree, or a majority of all: neither can.
+            // A decision needs all survivors, or a majority of all members: neither is up.
             _ if !down.is_empty() && up <= members / 2 => {
                 let down = down.to_vec();
                 Err(SurvivorsError::OthersDown { down, up, members })
@@ -101,8 +99,8 @@ impl Ring {
         }
     }
 
-    /// The members that decide on the next epoch. Where it begins a lineage, all that it has not lost have to agree;
-    /// where it has lost all, all its own members.
+    /// The members that vote on the next epoch. An epoch that begins a lineage needs the votes of all survivors;
+    /// without survivors, it needs the votes of all its own members.
     pub fn voters(&self, next: &Epoch, list: &MemberList) -> Voters {
         let members = self.layout.state().epoch.members.iter();
         let nodes = members.map(|member| member.node);
@@ -120,7 +118,7 @@ impl Ring {
         Voters::majority(nodes, lost)
     }
 
-    /// Whether a node may propose the next epoch: only a voter knows whether all were asked again.
+    /// Whether a node may propose the next epoch: only a voter knows whether a ballot of all voters has begun since.
     pub fn may_propose(&self, node: NodeId, next: &Epoch) -> bool {
         let mut members = self.layout.state().epoch.members.iter();
         let is_none_left = members.all(|member| next.lineage.has_lost(member.node));

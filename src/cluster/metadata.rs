@@ -16,7 +16,7 @@ use crate::ring::Ring;
 pub enum NewBucket {
     /// Nothing: the bucket exists.
     Exists(Bucket),
-    /// The agreement on this layout.
+    /// A Paxos decision on this layout.
     Next(Epoch),
 }
 
@@ -55,7 +55,7 @@ impl Ring {
         Ok(NewBucket::Next(next))
     }
 
-    /// The layout with changed job settings; `None` if this one has them.
+    /// The layout with changed job settings; `None` if the settings would stay the same.
     pub fn with_jobs(&self, change: JobsChange) -> Option<Epoch> {
         let (epoch, jobs) = (
             &self.layout.state().epoch,
@@ -64,12 +64,12 @@ impl Ring {
         (jobs != epoch.metadata.jobs).then(|| epoch.revised(|metadata| metadata.jobs = jobs))
     }
 
-    /// Checks that a majority of the members has saved this layout. Every node that asks a majority for a bucket then hears
-    /// of those that are in it. One that has not heard of an open change asks the members before it.
+    /// Checks that a majority of the members has saved this layout, so that any majority knows its buckets. During a
+    /// change this includes a majority of the old members: a node that has not heard of the change asks only them.
     pub fn check_saved(&self, saved: &BTreeSet<NodeId>) -> Result<(), RequestError> {
         let state = self.layout.state();
         let former = state.former.iter();
-        // Lost members are not waited for.
+        // The members of an earlier lineage are not waited for: a majority of them is lost.
         let former = former.filter(|former| former.lineage == state.epoch.lineage);
         let mut epochs = former.chain([&state.epoch]);
         epochs.try_for_each(|epoch| has_majority(epoch, saved))

@@ -1,7 +1,7 @@
-//! The progress of a change of the layout: which phase is next, and when (REPLICATION.md, section 9).
+//! The phases of a layout change: which phase is next, and when (REPLICATION.md, section 9).
 //!
-//! Every node decides alone, by what all have published. Phases only follow each other, so nodes that know more are
-//! merely further on.
+//! Every node decides alone, from the progress that all nodes have published. Phases only advance, so a node with newer
+//! information is merely ahead.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,19 +14,19 @@ use crate::ring::Ring;
 use crate::store::SliceId;
 use crate::time::Moment;
 
-/// What a node knows of the others.
+/// The progress and liveness of the nodes, as one node sees them.
 #[derive(Clone, Debug, Default)]
 pub struct Reports {
-    /// What each has published.
+    /// The progress that each node has published.
     pub progress: BTreeMap<NodeId, Progress>,
-    /// Those that were not heard of for long.
+    /// The nodes that the failure detector considers down.
     pub away: BTreeSet<NodeId>,
-    /// Those that an operator has declared lost: nobody waits for what they will never do.
+    /// The force-removed nodes: no phase waits for them.
     pub lost: BTreeSet<NodeId>,
 }
 
 impl Reports {
-    /// What gossip has brought until now.
+    /// The reports in the current gossip state.
     pub fn of(gossip: &Gossip, now: Moment) -> Self {
         let mut reports = Self::default();
         for member in gossip.list().iter() {
@@ -45,7 +45,7 @@ impl Reports {
         reports
     }
 
-    /// Those of the nodes whose layouts descend from no other lineage: epochs of two may have the same number.
+    /// Keeps only the progress of nodes in this lineage: epochs of two lineages may have the same number.
     #[must_use]
     pub fn within(mut self, lineage: &Lineage) -> Self {
         let is_within = |progress: &mut Progress| progress.lineage == lineage.id();
@@ -85,7 +85,7 @@ impl Reports {
     }
 }
 
-/// The owners of a slice that moves.
+/// The old and new owners of a slice that is transferred.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Move {
     pub slice: SliceId,
@@ -94,7 +94,7 @@ pub struct Move {
 }
 
 impl Move {
-    /// The nodes that get the slice.
+    /// The nodes that gain the slice.
     pub fn gaining(&self) -> impl Iterator<Item = NodeId> {
         let to = self.to.iter();
         to.filter(|node| !self.from.contains(node)).copied()
@@ -114,8 +114,8 @@ impl Ring {
         })
     }
 
-    /// The later phase of its own epoch that a node follows next: one that a peer has reached, or the next one once all
-    /// have done their part. `reports` are those of its lineage.
+    /// The phase of its own epoch that a node advances to: a phase that a peer has reached, or the next phase once no
+    /// node is awaited. `reports` must be limited to the node's lineage.
     pub fn phase_to_follow(&self, reports: &Reports) -> Option<Phase> {
         let own = self.layout.view();
         match reports
@@ -130,7 +130,7 @@ impl Ring {
         }
     }
 
-    /// What a node publishes that lacks so many of the slices that it gains.
+    /// The progress to publish for a node that still lacks `missing_slices` of the slices that it gains.
     pub fn progress(&self, missing_slices: usize, confirmed: u64, drained_epoch: u64) -> Progress {
         let view = self.layout.view();
         Progress {
@@ -143,19 +143,19 @@ impl Ring {
         }
     }
 
-    /// The next phase of the open change, once the nodes have done their part in this one.
+    /// The next phase of the open change, once no node is awaited.
     pub fn next_phase(&self, reports: &Reports) -> Option<Phase> {
         let next = self.layout.view().phase.next()?;
         self.awaited(reports).is_empty().then_some(next)
     }
 
-    /// The nodes that have not done their part in the phase of the open change.
+    /// The nodes that the current phase of the open change waits for.
     pub fn awaited(&self, reports: &Reports) -> BTreeSet<NodeId> {
         let view = self.layout.view();
         let is_behind = |node: &NodeId| !reports.has_reached(*node, view);
         match view.phase {
             Phase::Announced => self.gaining().filter(is_behind).collect(),
-            // Safe without those that are away: the next phase does not count what they do.
+            // Safe without the nodes that are down: in the next phase their replies don't count for a quorum.
             Phase::WritingBoth | Phase::ReadingNew => self.up(reports).filter(is_behind).collect(),
             Phase::Copying => self.unconfirmed(reports),
             Phase::Closing => self.unclosed(view, reports).collect(),
@@ -176,7 +176,7 @@ impl Ring {
         members.filter(|node| !reports.away.contains(node))
     }
 
-    /// Whether a node is an old member, and the new owners are ready for reads: then it confirms the change.
+    /// Whether a node may confirm the change: it is an old member, and the new owners are ready for reads.
     pub fn may_confirm(&self, node: NodeId, reports: &Reports) -> bool {
         let voters = self.change_voters(|node| reports.lost.contains(&node));
         let is_copying = self.layout.view().phase == Phase::Copying;
@@ -195,7 +195,7 @@ impl Ring {
         if unready.is_empty() { voters } else { unready }
     }
 
-    /// The new owners that have not copied, and those without which a slice would have no quorum.
+    /// The new owners with unfinished transfers, and the missing owners without which a slice would have no quorum.
     fn unready(&self, reports: &Reports) -> BTreeSet<NodeId> {
         if failpoints::is_planted(PlantedBug::ReadBeforeTheCopy) {
             return BTreeSet::new();
@@ -209,15 +209,15 @@ impl Ring {
         self.gaining().filter(copies).chain(missing).collect()
     }
 
-    /// The new owners of a slice that are lost or down, if one of them gains it, and the others are too few to take writes,
-    /// or may lack an earlier one.
+    /// The new owners of a slice that are force-removed or down, if one of them gains the slice, and the remaining
+    /// owners are too few for a write quorum or may lack an earlier write.
     fn missing_quorum(&self, moved: &Move, reports: &Reports) -> Vec<NodeId> {
         let is_missing = |node: &NodeId| reports.lost.contains(node) || reports.away.contains(node);
         let missing: Vec<NodeId> = moved.to.iter().copied().filter(is_missing).collect();
         let (n, w) = (moved.to.len(), self.least_w(moved.slice, &moved.to));
         let has_all = missing.len() < w || moved.gaining().any(|node| !is_missing(&node));
         let has_quorum = n - missing.len() >= w.min(n) && has_all;
-        // Then no cancellation would help.
+        // In these cases a cancellation would not help.
         let is_no_better = moved.gaining().all(|node| !is_missing(&node))
             || moved.from.iter().all(|node| reports.lost.contains(node));
         if has_quorum || is_no_better || failpoints::is_planted(PlantedBug::SettleOnTheLost) {
@@ -226,7 +226,7 @@ impl Ring {
         missing
     }
 
-    /// The old owners that still count for a read, where they are a quorum. Reads don't ask those that were lost before.
+    /// The old owners that have not reached `view`, where they still form a read quorum. Reads skip removed owners.
     fn unclosed(&self, view: View, reports: &Reports) -> impl Iterator<Item = NodeId> {
         self.moves().flat_map(move |moved| {
             let mut owners = moved.from;

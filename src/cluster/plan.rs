@@ -1,4 +1,4 @@
-//! The next layout: the members that operators have admitted, and what each will own.
+//! The next layout: the members that operators have admitted, and the partitions that each will own.
 
 use std::collections::BTreeMap;
 
@@ -15,14 +15,10 @@ use crate::ring::Ring;
 pub enum PlanError {
     /// One change is open at a time.
     #[error(
-        "the change to epoch {epoch} is still under way ({phase}): wait until it is settled, or take it back with `cluster cancel`"
+        "the change to epoch {epoch} is still under way ({phase}): wait until the layout is stable, or run `cluster cancel`"
     )]
-    Open {
-        /// The epoch of the open change.
-        epoch: u64,
-        phase: Phase,
-    },
-    /// Its members can't decide on an epoch that does not follow theirs.
+    Open { epoch: u64, phase: Phase },
+    /// The proposed epoch does not follow the epoch of this node, whose members would vote on it.
     #[error("this node follows epoch {epoch}, and can't propose epoch {next}: commit again")]
     NotNext {
         /// The epoch that the node follows.
@@ -31,20 +27,20 @@ pub enum PlanError {
     },
     /// The members and their shares would stay the same.
     #[error(
-        "nothing in epoch {epoch} would change: stage a change first, such as a node that joins or leaves"
+        "nothing in epoch {epoch} would change: stage a change first, such as `cluster join` or `cluster leave`"
     )]
     Same { epoch: u64 },
     /// The members can't share the partitions.
     #[error(transparent)]
     Claim(#[from] ClaimError),
-    /// A bucket would lose copies.
+    /// A bucket would lose replicas.
     #[error(
-        "only {members} would be left, and a bucket with n = {n} would lose copies: let fewer leave"
+        "only {members} would be left, and a bucket with n = {n} would lose replicas: decommission fewer nodes"
     )]
     TooFewMembers {
         /// The members after the change.
         members: usize,
-        /// The largest n of all buckets.
+        /// The largest replication factor (n) of all buckets.
         n: u8,
     },
 }
@@ -114,7 +110,7 @@ impl Ring {
         })
     }
 
-    /// Checks that the members of this layout are those that decide on a proposed epoch. The node that has planned it
+    /// Checks that the members of this layout are the voters on a proposed epoch. The node that has planned the epoch
     /// may know an older or a newer layout.
     pub fn check_next(&self, next: &Epoch) -> Result<(), PlanError> {
         let own = &self.layout.state().epoch;
@@ -130,8 +126,7 @@ impl Ring {
         }
     }
 
-    /// The current owners, with those that are replaced under the names of their successors: these then keep what is
-    /// there.
+    /// The current owners, with each replaced node renamed to its successor, so that the successor gets its partitions.
     fn with_successors(&self, list: &MemberList) -> Vec<Vec<NodeId>> {
         let epoch = &self.layout.state().epoch;
         let is_member = |node| epoch.members.iter().any(|member| member.node == node);
@@ -147,7 +142,7 @@ impl Ring {
             .collect()
     }
 
-    /// No change takes owners from a bucket. One that has fewer than its n may stay so.
+    /// No change may lower the number of a bucket's owners. A bucket with fewer owners than its n may stay that way.
     pub(super) fn check_members(&self, members: usize) -> Result<(), usize> {
         let needed = usize::from(self.largest_n()).min(self.layout.members().len());
         match members < needed {
@@ -160,13 +155,13 @@ impl Ring {
         self.buckets().map(|bucket| bucket.n).max().unwrap_or(1)
     }
 
-    /// Whether the members stay in their zones, by which quorums may count.
+    /// Whether all members stay in their zones: quorums may count by zone.
     fn has_zones_of(&self, next: &Epoch) -> bool {
         let mut members = next.candidates.iter();
         members.all(|member| self.layout.zone(member.node) == member.zone)
     }
 
-    /// The addresses that a member has published, or those of the current layout.
+    /// A member with the addresses that it has published, or else with its addresses in the current layout.
     fn planned(&self, member: &ListedMember) -> Option<LayoutMember> {
         let published = member.published.as_ref().map(|own| &own.profile);
         let published = published.map(|profile| LayoutMember {
@@ -182,7 +177,7 @@ impl Ring {
         self.describe_change(&self.layout.state().epoch, next)
     }
 
-    /// The owners that take over a partition in the open change, each counted once a partition.
+    /// The partition replicas that the open change transfers: one for each new owner of each partition.
     pub fn moving(&self) -> u32 {
         let state = self.layout.state();
         let former = state.former.as_ref();
@@ -190,7 +185,7 @@ impl Ring {
     }
 
     fn describe_change(&self, former: &Epoch, next: &Epoch) -> PlannedLayout {
-        // The first epoch also lists those behind the largest n.
+        // The preference lists of the first epoch are longer than the largest n.
         let owning = |owners: &Vec<NodeId>| usize::from(self.largest_n()).min(owners.len());
         let depth = next.owners.first().map_or(0, owning);
         let old = former.owners.iter();
@@ -223,7 +218,7 @@ impl Ring {
     }
 }
 
-/// Whether the owners stay. The first epoch also lists those behind the largest n.
+/// Whether the owners stay the same. The preference lists of the first epoch are longer than the largest n.
 fn has_same_owners(current: &Epoch, next: &Epoch) -> bool {
     let mut owners = current.owners.iter().zip(&next.owners);
     owners.all(|(current, next)| current.starts_with(next))

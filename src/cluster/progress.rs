@@ -4,16 +4,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::layout::{Revision, View};
 
-/// How far a node has come with the changes of the layout.
+/// A node's progress through the layout changes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Progress {
-    /// The view that it has saved.
+    /// The view that the node has saved.
     pub view: View,
-    /// The newest epoch whose new slices it has copied.
+    /// The newest epoch whose transfers to the node are complete.
     pub copied: u64,
-    /// The newest epoch that it has confirmed as an old member: it can't cancel that change any more.
+    /// The newest epoch that the node has confirmed as an old member: it can't cancel that change any more.
     pub confirmed: u64,
-    /// The newest settled epoch in which it has handed on all records of slices that it does not own.
+    /// The newest stable epoch in which the node has drained all slices that it does not own.
     pub drained_epoch: u64,
     /// The lineage of its layout.
     pub lineage: u64,
@@ -22,7 +22,7 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// The turn of the layout that the node has saved.
+    /// The revision of the layout that the node has saved.
     pub fn revision(&self) -> Revision {
         Revision {
             epoch: self.view.epoch,

@@ -13,21 +13,21 @@ const MB: u64 = 1_000_000;
 pub enum ReadinessError {
     /// The change would wait for the node.
     #[error(
-        "{node} is to get partitions, and does not reply: start it and check its node.bridge, or go on with --force"
+        "{node} would gain partitions, but does not reply: start it and check its node.bridge, or override with --force"
     )]
     Down { node: NodeId },
     /// The node would miss writes.
     #[error(
-        "{node} is to get partitions, and {peer} can't connect to it: check its node.bridge and the firewall, or go on with --force"
+        "{node} would gain partitions, but {peer} can't connect to it: check its node.bridge and the firewall, or override with --force"
     )]
     Unreachable {
         node: NodeId,
-        /// A peer without a link to it.
+        /// A peer that can't connect to the node.
         peer: NodeId,
     },
-    /// Its transfers would stop at the low watermark.
+    /// The node's transfers would stop at the low disk watermark.
     #[error(
-        "{node} is to get about {needed_mb} MB, and its disk takes {free_mb} MB: add nodes or disk space, or go on with --force"
+        "{node} would receive about {needed_mb} MB, but its disk has {free_mb} MB available: add nodes or disk space, or override with --force"
     )]
     DiskTooSmall {
         node: NodeId,
@@ -39,7 +39,7 @@ pub enum ReadinessError {
 }
 
 impl ReadinessError {
-    /// Whether it may end within a moment: peers connect to a new node when they hear of it.
+    /// Whether the error may clear within moments: peers connect to a new node when they hear of it.
     pub fn is_transient(&self) -> bool {
         !matches!(self, Self::DiskTooSmall { .. })
     }
@@ -79,7 +79,7 @@ pub fn check_readiness(
     Ok(())
 }
 
-/// The mean size of one copy of a partition on the disks of its owners.
+/// The mean size of one replica of a partition on disk.
 fn partition_bytes(shares: &[MemberShare], replies: &BTreeMap<NodeId, Readiness>) -> u64 {
     let owners = shares.iter().filter(|share| share.before > 0);
     let sizes = owners.filter_map(|share| {

@@ -1,4 +1,4 @@
-//! Whether a lost member may be removed. That can't be undone.
+//! Whether a lost member may be force-removed. A removal can't be undone.
 
 use std::collections::BTreeMap;
 
@@ -6,15 +6,15 @@ use crate::membership::MemberList;
 use crate::node::NodeId;
 use crate::ring::Ring;
 
-/// What an operator has said of keys whose owners are all removed.
+/// The operator's choice for keys whose owners would all be removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum DataLoss<'a> {
-    /// Nothing: such a removal is refused.
+    /// The default: such a removal is refused.
     Refused {
-        /// The members whose stores are not known to be complete. They count as no copy.
+        /// The members whose stores are not known to be complete. They don't count as replicas.
         rebuilding: &'a [NodeId],
     },
-    /// They are given up.
+    /// The operator accepts the loss of these keys.
     Accepted,
 }
 
@@ -27,39 +27,37 @@ pub enum RemovalError {
     )]
     Needed {
         node: NodeId,
-        /// The active members without it.
+        /// The active members without the node.
         members: usize,
-        /// The largest n of all buckets.
+        /// The largest replication factor (n) of all buckets.
         n: u8,
     },
     /// All other owners of some keys are removed already, or there are none.
     #[error(
-        "{node} has the last copy of {lost} of {partitions} partitions in buckets with n = {n}: bring it back, or give these keys up with `cartwheel cluster remove {node} --accept-data-loss`"
+        "{node} has the last copy of {lost} of {partitions} partitions in buckets with n = {n}: bring it back, or accept the loss with `cartwheel cluster remove {node} --accept-data-loss`"
     )]
     LastCopy {
         node: NodeId,
-        /// The partitions of which no copy would be left.
+        /// The partitions that would have no replica left.
         lost: usize,
-        /// All partitions.
         partitions: usize,
-        /// The n of the buckets that lose them; the largest, if there are several.
+        /// The n of the affected buckets; the largest, if there are several.
         n: u8,
     },
-    /// The other owners of some keys have new stores, which may still lack them, or have not said whether they do.
+    /// The other owners of some keys are rebuilding and may still lack these keys, or did not report their store state.
     #[error(
         "{node} may have the last copy of {lost} of {partitions} partitions, since their other owners are not rebuilt yet or did not reply: try again, bring it back, or accept the loss with `cartwheel cluster remove {node} --accept-data-loss`"
     )]
     Rebuilding {
         node: NodeId,
-        /// The partitions of which no complete copy would be left, for the n with the most.
+        /// The partitions that would have no complete replica left, for the n with the most such partitions.
         lost: usize,
-        /// All partitions.
         partitions: usize,
     },
 }
 
 impl Ring {
-    /// Checks that enough members and copies are left without a node.
+    /// Checks that enough members and replicas remain without a node.
     pub(super) fn check_removal(
         &self,
         list: &MemberList,
@@ -96,7 +94,7 @@ impl Ring {
         node: NodeId,
         rebuilding: &[NodeId],
     ) -> Result<(), RemovalError> {
-        // A founder that has never started has no copy, and keeps the stores of the others new until it is removed.
+        // A founder that has never started has no data, and keeps the other stores rebuilding until it is removed.
         if list
             .get(node)
             .is_none_or(|member| member.published.is_none())
@@ -114,7 +112,7 @@ impl Ring {
         })
     }
 
-    /// By n, the slices of which a node has the last copy. The new owners of an open change don't count before they have copied it.
+    /// By n, the slices whose last replica is on `node`. New owners don't count until their transfers are complete.
     fn last_copies(
         &self,
         list: &MemberList,

@@ -1,12 +1,12 @@
-//! The member that checks all removals. Two nodes that each checked one could both pass.
+//! Chooses one member to check all removals: two removals checked by different nodes could both pass.
 
 use super::{Progress, Reports};
 use crate::node::NodeId;
 use crate::ring::Ring;
 
 impl Ring {
-    /// The first member that is up, connected to the local node, and follows this layout or a newer one: an older one
-    /// names other owners. Without such a member it is the local node.
+    /// The first member that is up, connected to the local node, and follows this layout or a newer one (an older
+    /// layout names other owners). Without such a member, the local node.
     pub fn removal_checker(
         &self,
         reports: &Reports,
@@ -22,7 +22,7 @@ impl Ring {
             .unwrap_or(local)
     }
 
-    /// The other members that are neither down nor lost, by id.
+    /// The other members that are neither down nor force-removed, by id.
     pub fn up_beside(&self, reports: &Reports, node: NodeId) -> impl Iterator<Item = NodeId> {
         let is_gone = |member| reports.away.contains(&member) || reports.lost.contains(&member);
         let members = self.layout.members().iter().map(|member| member.node);

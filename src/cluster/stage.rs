@@ -1,4 +1,4 @@
-//! What operators stage for the next layout beside joins and leaves, as new entries of the member list.
+//! Changes other than joins and decommissions that operators stage for the next layout, as member list entries.
 
 use super::RemovalError;
 use super::removal::DataLoss;
@@ -14,46 +14,40 @@ use crate::ring::Ring;
 /// Why a change can't be staged.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StageError {
-    /// Nobody has heard of the node.
+    /// The node is not in the member list.
     #[error(transparent)]
     Unknown(#[from] UnknownMember),
-    /// The state of the node does not allow it.
+    /// The state of the node does not allow the change.
     #[error(transparent)]
     Refused(#[from] RefusedCommand),
-    /// Too few members or copies would be left.
+    /// Too few members or replicas would remain.
     #[error(transparent)]
     Removal(#[from] RemovalError),
-    /// The capacity is out of bounds.
-    #[error("a capacity is between 1 and {CAPACITY_MAX}, not {0}")]
+    #[error("the capacity must be between 1 and {CAPACITY_MAX}, not {0}")]
     Capacity(u32),
-    /// The name of the zone is too long.
-    #[error("the name of a zone has at most {ZONE_LEN_MAX} bytes, not {0}")]
+    #[error("a zone name must have at most {ZONE_LEN_MAX} bytes, not {0}")]
     ZoneLength(usize),
     /// The node that was asked does not know the newest layout.
     #[error(
-        "this node still follows epoch {own}, and others epoch {newest}: try again in a moment, or at another node"
+        "this node still follows epoch {own}, but other nodes follow epoch {newest}: try again in a moment, or at another node"
     )]
     Outdated {
         /// The epoch of the node.
         own: u64,
-        /// The newest epoch that it has heard of.
+        /// The newest epoch that the node has heard of.
         newest: u64,
     },
-    /// There is nothing to take over.
+    /// The node to be replaced owns no partitions.
     #[error("{old} owns no partitions that {new} could take over: let {new} join instead")]
-    NothingToReplace {
-        /// The node to be replaced.
-        old: NodeId,
-        new: NodeId,
-    },
+    NothingToReplace { old: NodeId, new: NodeId },
     /// The successor has partitions of its own.
-    #[error("{new} is a member already, and only a new node can take the place of another one")]
+    #[error("{new} is a member already, and only a new node can replace a member")]
     AlreadyMember { new: NodeId },
 }
 
 impl Ring {
-    /// The entries of the member list that stage a change. It counts from the next commit on. The members in `rebuilding`
-    /// count as no copy of what a lost member had.
+    /// The member list entries that stage a change for the next commit. The members in `rebuilding` don't count as
+    /// replicas of a lost member's data.
     pub fn stage(
         &self,
         list: &MemberList,
@@ -93,7 +87,7 @@ impl Ring {
         }
     }
 
-    /// Checks a removal that gives up no last copy. The members in `rebuilding` count as no copy.
+    /// Checks that a removal loses no last replica. The members in `rebuilding` don't count as replicas.
     pub fn check_plain_removal(
         &self,
         list: &MemberList,
@@ -107,7 +101,7 @@ impl Ring {
         Ok(self.check_removal(list, node, DataLoss::Refused { rebuilding })?)
     }
 
-    /// What is cleared, replaced or removed depends on the current members: an old layout would undo the last change.
+    /// Clear, replace and remove depend on the current members: an old layout would undo the last change.
     pub(super) fn check_is_newest(&self, list: &MemberList) -> Result<(), StageError> {
         let members = list.iter().filter(|member| !list.is_lost(member.node));
         let published = members.filter_map(|member| member.published.as_ref());
@@ -119,7 +113,7 @@ impl Ring {
         }
     }
 
-    /// The successor joins, and the old member leaves or is given up.
+    /// The successor joins, and the old member is decommissioned or force-removed.
     fn replace(
         &self,
         list: &MemberList,
@@ -150,7 +144,7 @@ impl Ring {
         Ok(vec![joins, leaves])
     }
 
-    /// All members as the current epoch has them. Those that were removed stay so.
+    /// The entries that reset all members to the current epoch. Force-removed members stay removed.
     pub(super) fn cleared(&self, list: &MemberList) -> Vec<Member> {
         let members = list.iter().filter(|member| !list.is_lost(member.node));
         let cleared = members.filter_map(|member| {
@@ -173,7 +167,7 @@ impl Ring {
         cleared.collect()
     }
 
-    /// What operators had decided on a member when the current epoch was made.
+    /// The settings that operators had given a member when the current epoch was committed.
     fn committed_settings(&self, member: &Member) -> MemberSettings {
         let staged = &member.command.settings;
         let candidates = self.layout.state().epoch.candidates.iter();
@@ -213,7 +207,7 @@ fn known(list: &MemberList, node: NodeId) -> Result<&Member, StageError> {
     }
 }
 
-/// A member with other settings.
+/// The member's next entry, with changed settings.
 fn configured(
     list: &MemberList,
     node: NodeId,

@@ -4,13 +4,13 @@ use crate::layout::paxos::{Ballot, Promise, Refused, Unsaved, Vote};
 use crate::layout::{Epoch, Layout, Phase, Revision, View};
 use crate::transfer::StoreState;
 
-/// The newest vote of a node, with the revision of the layout before the one that it is for.
+/// The newest vote of a node, with the revision of the layout that the proposed layout follows.
 pub type EpochVote = (Revision, Vote<Epoch>);
 
 /// The state that a vote depends on.
 #[derive(Clone, Copy, Debug)]
 pub struct Voter<'a> {
-    /// The newest epoch, which may be on its way to the disk.
+    /// The newest epoch, which may not be saved yet.
     pub newest: &'a Epoch,
     /// The layout that the node follows.
     pub layout: &'a Layout,
@@ -45,7 +45,7 @@ impl Voter<'_> {
             return rejected(format!("it follows {own}"));
         }
         if self.store.is_behind(self.layout) {
-            return rejected("its store is new, and has not heard of the newest epoch".to_owned());
+            return rejected("its store is rebuilding, and lacks the newest epoch".to_owned());
         }
         // A rebuilt store does not know on which revisions of an epoch it has voted.
         let may_have_lost_vote =
@@ -59,7 +59,7 @@ impl Voter<'_> {
         }
     }
 
-    /// Whether the proposer may follow the epoch that it has got chosen. A layout that begins a lineage is in force once
+    /// Whether the proposer may follow the epoch that Paxos has chosen. A layout that begins a lineage is in force once
     /// its proposer follows it (decision 52), so the proposer must not have voted on anything else since.
     pub fn check_chosen(self, epoch: &Epoch, ballot: Ballot) -> Result<(), &'static str> {
         let (voted, vote) = self.vote;

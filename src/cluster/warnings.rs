@@ -1,4 +1,4 @@
-//! What operators should know of a layout before they commit it.
+//! Warnings about a planned layout, which operators see before they commit it.
 
 use std::collections::BTreeSet;
 

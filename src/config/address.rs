@@ -12,7 +12,7 @@ pub fn is_address(text: &str) -> bool {
     is_port(port) && (is_name(host) || text.parse::<SocketAddrV6>().is_ok())
 }
 
-/// The entries of a list of addresses with commas between them.
+/// The entries of a comma-separated list of addresses.
 pub fn listed(text: &str) -> impl Iterator<Item = &str> {
     text.split(',')
         .map(str::trim)

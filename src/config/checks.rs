@@ -37,7 +37,7 @@ fn check_members_differ(config: &Config) -> Result<(), ConfigError> {
     Ok(())
 }
 
-/// Those of other founding members may be free by now: `cluster.members` says where the cluster began.
+/// The addresses of other founding members may be free by now: `cluster.members` lists only the initial members.
 fn check_own_addresses(config: &Config) -> Result<(), ConfigError> {
     let address = config.public_bridge();
     if address == config.public_client() {

@@ -3,13 +3,12 @@
 use super::{MemoryError, Rule};
 use crate::node::NodeId;
 
-/// How much a name must be like an unknown one to be suggested, where 1 is the same. The command line does so
-/// from 0.7 on.
+/// The similarity from which a known name is suggested for an unknown one; 1 is identical. The command line uses 0.7
+/// too.
 const LIKENESS_MIN: f64 = 0.7;
 
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 pub enum ConfigError {
-    /// The text is not TOML.
     #[error("not TOML: {0}")]
     Malformed(#[from] toml::de::Error),
     /// No setting of that name.
@@ -51,7 +50,7 @@ pub enum ConfigError {
         high_key: &'static str,
         high: u32,
     },
-    /// This node is no founding member, and does not say where it is reached.
+    /// This node is not a founding member, and has no addresses of its own configured.
     #[error(
         "node.id = {} is not among cluster.members: they are {}; to join them, set the addresses of this node, node.client and node.bridge",
         .id.0, ids(.members)
@@ -60,11 +59,11 @@ pub enum ConfigError {
     /// Two nodes share an id or an address.
     #[error("{key} = {value} is used by two members; each needs its own")]
     Repeated {
-        /// The setting of the second.
+        /// The setting of the second node.
         key: String,
         value: String,
     },
-    /// A budget that this machine can't keep.
+    /// A memory budget that does not fit this machine.
     #[error(transparent)]
     Memory(#[from] MemoryError),
     /// 0.0.0.0 or `[::]` as an address that others connect to.
@@ -98,9 +97,9 @@ impl ConfigError {
     }
 }
 
-/// The known name that is most like an unknown one, unless none is much like it.
+/// Suggests the known name that is most similar to an unknown one, if any is similar enough.
 fn nearest(key: &str, known: &[String]) -> String {
-    // Some lists have the names of one section, without it.
+    // Some lists have names without their section.
     let short = key.rsplit('.').next().unwrap_or(key);
     let likeness = |name: &str| strsim::jaro(key, name).max(strsim::jaro(short, name));
     let likeness = known.iter().map(|name| (likeness(name), name));

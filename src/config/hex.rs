@@ -5,7 +5,6 @@ use serde::{Deserialize, Deserializer, de};
 use crate::node::ClusterId;
 use crate::version::ContextSecret;
 
-/// The number of digits.
 pub(super) const DIGITS: usize = 32;
 
 /// Parses exactly 32 hex digits.

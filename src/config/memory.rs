@@ -15,29 +15,28 @@ pub(super) const BYTES_MIN: u64 = 16 * MIB;
 /// The kernel needs memory, too.
 pub(super) const PERCENT_MAX: u8 = 90;
 
-/// The most new records that go to one file. More would save merges, and make the log longer that a restart replays.
+/// The largest memtable. A larger one would save compactions, but lengthen the log that a restart replays.
 const MEMTABLE_BYTES_MAX: u64 = 32 * MIB;
 
-/// A memtable has this part of the budget at most. All memtables together may take eight times as much.
+/// A memtable takes at most 1/32 of the budget. All memtables together may take eight times as much.
 const MEMTABLE_PART: u64 = 32;
 const MEMTABLES_PARTS: u64 = 8;
 
-/// The program, its threads and its trees.
+/// The program, its threads and its Merkle trees.
 const FIXED_BYTES: u64 = 96 * MIB;
 
-/// The part for what grows with data and load: filters and indexes of files, requests in flight, and freed memory that the
-/// allocator still holds.
+/// 1/5 of the budget is for memory that grows with data and load: SST filters and indexes, requests in flight, and
+/// freed memory that the allocator still holds.
 const GROWING_PART: u64 = 5;
 
-/// The part of the caches for blocks. Those of records are not kept (decision 67).
+/// The block cache gets 1/16 of the cache memory. Blocks of records are not cached (decision 67).
 const BLOCKS_PART: u64 = 16;
 
 /// A budget as it is configured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MemoryBudget {
-    /// A percentage of what the machine has.
+    /// A percentage of the machine's memory.
     Percent(u8),
-    /// Bytes.
     Bytes(u64),
 }
 
@@ -46,13 +45,13 @@ pub enum MemoryBudget {
 pub struct MemoryParts {
     /// Bytes of whole records, over all shards.
     pub record_cache: u64,
-    /// Bytes of blocks of files.
+    /// Bytes of SST blocks.
     pub block_cache: u64,
     /// Bytes of the largest memtable.
     pub memtable: u64,
 }
 
-/// A budget that this machine can't keep.
+/// A memory budget that does not fit this machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MemoryError {
     /// Too little for a node.
@@ -62,12 +61,12 @@ pub enum MemoryError {
     )]
     TooSmall {
         budget: MemoryBudget,
-        /// Its bytes.
+        /// The budget in bytes.
         bytes: u64,
         /// The memory of the machine.
         present: u64,
     },
-    /// More than there is.
+    /// Over `PERCENT_MAX` of the machine's memory.
     #[error(
         "memory.budget = {budget} is over {PERCENT_MAX}% of the {} MiB here: the node and the kernel need the rest",
         .present / MIB
@@ -96,7 +95,7 @@ impl MemoryBudget {
         (bytes >= BYTES_MIN).then_some(Self::Bytes(bytes))
     }
 
-    /// The part of one of several nodes on the same machine.
+    /// The budget of each of several nodes on the same machine.
     #[must_use]
     pub fn for_each_of(self, nodes: u8) -> Self {
         match self {
@@ -105,7 +104,7 @@ impl MemoryBudget {
         }
     }
 
-    /// Divides the budget on a machine with so many bytes of memory.
+    /// Divides the budget on a machine with `present` bytes of memory.
     pub fn divide(self, present: u64) -> Result<MemoryParts, MemoryError> {
         let budget = self;
         let bytes = match self {

@@ -63,12 +63,12 @@ impl Config {
         self.cluster.members.iter().filter(move |m| m.id != own)
     }
 
-    /// The addresses for clients of the nodes that this one asks for the members.
+    /// The client addresses of the seed nodes, which this node asks for the member list.
     pub fn seeds(&self) -> impl Iterator<Item = &str> {
         listed(&self.node.seed)
     }
 
-    /// Whether the cluster has begun with this node alone.
+    /// Whether this node is the only founding member.
     pub fn is_sole_founder(&self) -> bool {
         self.peers().next().is_none()
     }

@@ -51,19 +51,18 @@ pub enum Rule {
     Memory,
     /// Any non-empty text.
     Path,
-    /// Text of at most so many bytes, which may be empty.
+    /// Text of at most this many bytes, which may be empty.
     Text(usize),
     /// host:port.
     Address,
     /// host:port, or empty.
     AddressOrEmpty,
-    /// Any number of host:port, with commas between them.
+    /// A comma-separated list of host:port.
     Addresses,
     /// One of these words.
     OneOf(&'static [&'static str]),
     /// true or false.
     Flag,
-    /// A list of members.
     Members,
     /// A table of an extension's settings.
     SectionOfAnExtension,

@@ -13,27 +13,17 @@ use crate::version::ContextSecret;
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Config {
-    /// The identity of this node.
     pub node: NodeSection,
     pub cluster: ClusterSection,
-    /// The partitioning of the hash space.
     pub ring: RingSection,
     pub listen: ListenSection,
-    /// The limits for clients.
     pub clients: ClientsSection,
-    /// The coordination of requests.
     pub coordination: CoordinationSection,
-    /// The links to other nodes.
     pub links: LinksSection,
-    /// The exchange of the member list.
     pub gossip: GossipSection,
-    /// The memory for data.
     pub memory: MemorySection,
-    /// The storage of records.
     pub storage: StorageSection,
-    /// The repair of records that owners have missed.
     pub repair: RepairSection,
-    /// The timestamps of last-writer-wins buckets.
     pub lww: LwwSection,
     pub supervision: SupervisionSection,
     /// The settings of extensions, by name. Each extension checks its own.
@@ -49,7 +39,7 @@ pub struct NodeSection {
     pub client: String,
     /// Its address for other nodes; see [`Config::public_bridge`].
     pub bridge: String,
-    /// Its seeds, with commas between them; see [`Config::seeds`].
+    /// Its seeds, comma-separated; see [`Config::seeds`].
     pub seed: String,
     pub zone: String,
     /// Its share of the data, relative to the other nodes.
@@ -59,11 +49,9 @@ pub struct NodeSection {
     pub shards: u16,
 }
 
-/// The cluster of the node.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ClusterSection {
-    /// The id of the cluster.
     #[serde(deserialize_with = "hex::cluster_id")]
     pub id: ClusterId,
     /// The key that seals contexts.
@@ -94,7 +82,7 @@ pub struct RingSection {
 impl RingSection {
     /// The number of leading hash bits that select the partition.
     pub fn partition_bits(&self) -> u8 {
-        // At most 31, since it counts zeros of 32 bits behind a one.
+        // At most 31: the trailing zeros of a nonzero u32.
         u8::try_from(self.partitions.trailing_zeros()).unwrap_or(0)
     }
 }
@@ -116,7 +104,7 @@ pub struct ListenSection {
 #[serde(deny_unknown_fields)]
 pub struct ClientsSection {
     pub connections_max: u32,
-    /// The idle timeout while connections are scarce.
+    /// The idle timeout while over 3/4 of the connections are in use.
     pub idle_timeout_ms: u32,
     /// The most bytes of unfinished requests, of all connections together.
     pub unfinished_bytes_max: u64,
@@ -164,11 +152,10 @@ pub struct LinksSection {
     pub reconnect_max_ms: u32,
 }
 
-/// The exchange of the member list.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct GossipSection {
-    /// The time between two rounds.
+    /// The time between two gossip rounds.
     pub round_ms: u32,
 }
 
@@ -184,7 +171,6 @@ pub struct MemorySection {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct StorageSection {
-    /// The kind of store.
     pub kind: StorageKind,
     /// The free bytes below which puts are refused; zero for a share of the file system.
     pub reserve_bytes: u64,
@@ -200,25 +186,25 @@ pub enum StorageKind {
     Memory,
 }
 
-/// The repair of records that owners have missed.
+/// Hinted handoff, anti-entropy, scrub and rebalancing.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RepairSection {
-    /// The time between two rounds of requests for missed writes.
+    /// The time between two rounds of hint requests.
     pub hint_round_ms: u32,
     /// The most bytes of hints for one owner.
     pub hint_owner_bytes_max: u64,
     /// The most bytes of hints for all owners together.
     pub hint_bytes_max: u64,
-    /// The time between two comparisons with another owner.
+    /// The time between two anti-entropy exchanges.
     pub interval_ms: u32,
-    /// The longest life of an attempt of a write.
+    /// The maximum write age, our `gc_grace`: the longest time from a write's first attempt until its last is stored.
     pub max_write_age_ms: u32,
-    /// The rate at which all records are read again.
+    /// The rate at which the scrub reads all records.
     pub scrub_bytes_per_second: u64,
-    /// The wait of a client that slows repairs down.
+    /// The client latency above which repairs are throttled.
     pub slow_request_ms: u32,
-    /// The rests of a planned move beside clients, against those of a rebuild.
+    /// Under client load, the delay after each rebalance step as a multiple of the step's duration.
     pub rebalance_delay_factor: u32,
 }
 
@@ -230,7 +216,7 @@ pub struct LwwSection {
     pub max_offset_ms: u32,
 }
 
-/// The restart budgets: a spent one ends the process for an actor, or the extension alone.
+/// The restart budgets. An actor that exceeds its budget ends the process; an extension ends only itself.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SupervisionSection {

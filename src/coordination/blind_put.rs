@@ -1,12 +1,12 @@
 //! A blind put in a bucket with `conflict = "refuse"`: a read, then a write.
 //!
 //! ```text
-//!   read of r owners ─┬► a live value ─► the write, marked: the local replica refuses it
+//!   read of r owners ─┬► a live value ─► the write, with `key_exists`: the local replica refuses it
 //!                     └► none ─────────► the write
 //! ```
 //!
-//! The local record alone does not tell whether the key exists: this node may have missed the first
-//! put. The local replica has the last word, since it knows the retries of writes that it has taken.
+//! The local record alone does not tell whether the key exists: this node may have missed the first put. The local
+//! replica makes the final decision, since it recognizes retries of writes that it has accepted.
 //!
 //! The write is an operation of its own. Owners may still reply to the read, or acknowledge its repair,
 //! and neither may count as an acknowledgement of the write.
@@ -15,7 +15,7 @@ use super::step::Common;
 use crate::replica::ClientWrite;
 use crate::version::Record;
 
-/// A write that starts after the current step of the read before it.
+/// A write that starts after the current step of the preceding read.
 #[derive(Debug)]
 pub(super) struct NextWrite<C> {
     pub(super) common: Common<C>,

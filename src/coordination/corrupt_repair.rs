@@ -1,8 +1,8 @@
-//! The repair of a corrupt record, behind an operation that met one (REPLICATION.md, sections 4 and 5).
+//! Repair of a corrupt record, after an operation has found it (REPLICATION.md, sections 4 and 5).
 //!
-//! An owner whose record is corrupt refuses everything but this repair, and counts again from it on. So
-//! the repair has to hold all that was ever acknowledged with this owner's help: each such value is on
-//! W − 1 other owners, and the merge of any N − W + 1 others has it.
+//! An owner with a corrupt record refuses every request for it except this repair, and then counts towards quorums
+//! again. So the repair must contain every write that this owner has acknowledged: each such write is on W − 1 other
+//! owners, and the merge of any N − W + 1 other owners contains it.
 
 use bytes::Bytes;
 
@@ -20,14 +20,14 @@ pub(super) struct CorruptRepair {
 
 impl CorruptRepair {
     pub(super) fn start<C>(step: &mut Step<'_, C>) -> Self {
-        // Those that still copy the slice lack records.
+        // Owners that are still receiving the slice lack records.
         let others = step
             .common
             .replica_set
             .readers()
             .without(step.common.corrupt);
         for place in others.iter() {
-            // An owner that can't be asked has not replied; the count at the end tells.
+            // A failed send counts as a missing reply in the final count.
             let _asked = step.send_get(place, None);
         }
         let mut repair = Self::default();
@@ -63,12 +63,12 @@ impl CorruptRepair {
         }
     }
 
-    /// Lets a task of this node go on that has asked for the repair. Other repairs have no client any more.
+    /// Replies to the local task that requested the repair. After a read or write, the client already has its reply.
     pub(super) fn release<C>(step: &mut Step<'_, C>) {
         step.reply(Ok(ClientReply::Encoded(Bytes::new())));
     }
 
-    /// Waits for every owner that can reply: one that coordinates a write knows of it before any other.
+    /// Waits for every owner that can reply: a write's coordinator has the write before any other owner.
     fn send_once_complete<C>(&mut self, step: &mut Step<'_, C>) {
         if !step.common.gets.is_empty() {
             return;
@@ -80,8 +80,8 @@ impl CorruptRepair {
         let w = target.bucket.w.least(owners);
         let readers = target.readers().len();
         let corrupt_readers = step.common.corrupt.and(step.common.replica_set.readers());
-        // An owner of the other epoch may have acknowledged a write that only its coordinator has so far. So it needs
-        // all readers, and waits until those are repaired.
+        // An owner of the other epoch may have acknowledged a write that only its coordinator has so far. So its repair
+        // needs the records of all readers, and waits until no reader is corrupt.
         let (repaired, needed) = match corrupt_readers.is_empty() {
             false => (
                 corrupt_readers,
@@ -94,14 +94,14 @@ impl CorruptRepair {
         }
         let record = self.merge.encoded();
         for place in repaired.iter() {
-            // The next operation that meets the record tries again.
+            // If the send fails, the next operation on the key retries the repair.
             let _sent = step.send_repair(place, &record);
         }
     }
 }
 
-/// N − W + 1 by the bucket's own W, whatever a request asks for. If there are not so many others that are left, then all
-/// of them, which have everything but what this owner or a lost one alone had acknowledged.
+/// N − W + 1, with the bucket's W and not the request's. If fewer other owners remain, all of them: they have every
+/// write except those acknowledged only by this owner or a force-removed one.
 fn enough(owners: usize, w: u8, others: usize) -> usize {
     let all_but_w = owners.saturating_sub(usize::from(w));
     (all_but_w + 1).min(others).max(1)

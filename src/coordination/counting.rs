@@ -1,4 +1,4 @@
-//! Counting of replies.
+//! Stats of client replies.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use crate::message::client::{ClientReply, Delete, Get, Put};
 use crate::message::{Kind, Message};
 
 impl<C> Coordinator<C> {
-    /// Counts the replies among these effects, to requests of this kind that have waited for so long.
+    /// Counts the client replies in `effects`, for requests of this kind with the latency `waited`.
     pub(super) fn count(&mut self, kind: Kind, waited: Duration, effects: &[Effect<C>]) {
         let counters = &mut self.counters;
         for effect in effects {

@@ -8,15 +8,14 @@ use crate::limits::{FORWARD_AGE_TOLERANCE, REPLY_TRAVEL_SHARE, REPLY_TRAVEL_TIME
 use crate::message::client::RequestError;
 use crate::time::Moment;
 
-/// The time that a node has for a request whose sender waits for `remaining`: the reply has to arrive
-/// before the sender gives up, so its travel time is subtracted.
+/// The time budget for a request whose sender waits for `remaining`, less the travel time of the reply.
 pub fn time_to_answer(remaining: Duration) -> Duration {
     remaining - REPLY_TRAVEL_TIME.min(remaining / REPLY_TRAVEL_SHARE)
 }
 
 /// Refuses a forwarded write that was in flight for longer than its client waits (decision 66).
 ///
-/// If the sender still waits for the refusal, the write is not late, and the clocks of the two nodes differ.
+/// If the sender is still waiting when the refusal arrives, the cause is clock skew and not a late write.
 pub fn check_forwarded_write(age_ms: u64, remaining: Duration) -> Result<(), RequestError> {
     let offset_ms = age_ms.saturating_sub(remaining.as_millis() as u64);
     let limit_ms = FORWARD_AGE_TOLERANCE.as_millis() as u64;

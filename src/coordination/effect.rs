@@ -1,11 +1,11 @@
-//! What a coordinator wants done.
+//! Effects that the coordinator's caller executes.
 
 use crate::message::client::{ClientReply, RequestError};
 use crate::message::replica::{ForwardItem, ReplicaGetItem, ReplicaPutItem};
 use crate::node::NodeId;
 use crate::replica::{Command, ReplicaError};
 
-/// One thing to do. `C` is the reply handle of a client.
+/// `C` is the reply handle of a client.
 #[derive(Clone, Debug)]
 pub enum Effect<C> {
     /// Execute a command at this shard's own replica.

@@ -10,7 +10,6 @@ use crate::ring::Target;
 /// The most events per request: a few for every owner, and some for repairs.
 const EVENTS_MAX: usize = 128;
 
-/// An empty event log.
 pub(super) fn begin(
     coordinator: NodeId,
     forwarded_by: Option<NodeId>,

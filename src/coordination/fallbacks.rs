@@ -1,7 +1,7 @@
 //! Fallbacks: healthy nodes that stand in for owners that can't be reached (Dynamo, section 4.6).
 //!
-//! They are taken in the order of the preference list, so that all coordinators choose the same ones.
-//! Each stores the record with a hint for its owner, and gives it back later (`handoff.rs`).
+//! Fallbacks are chosen in preference list order, so that all coordinators choose the same nodes. Each stores the
+//! record with a hint for its owner, and delivers it later by hinted handoff (`handoff.rs`).
 
 use bytes::Bytes;
 
@@ -12,14 +12,14 @@ use crate::quorum::Places;
 use crate::replica::Summary;
 
 impl<C> Step<'_, C> {
-    /// Lets the node of a write stand in for an owner if it owns no copy itself: for the first that is
-    /// down, or else for the last. Returns its place.
+    /// Makes a write's coordinator a fallback if it is not an owner: for the first owner that is down, or else for the
+    /// last owner. Returns the coordinator's place.
     pub(super) fn take_place_of_a_writer(&mut self) -> Option<usize> {
         let last = self.common.replica_set.owners().iter().last();
         self.take_local_place(last)
     }
 
-    /// The same for a read; nothing if no owner is down: the node may know less than any of them.
+    /// The same for a read, but `None` if no owner is down: this node may have older data than any owner.
     pub(super) fn take_place_of_a_reader(&mut self) -> Option<usize> {
         self.take_local_place(None)
     }

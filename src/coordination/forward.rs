@@ -1,5 +1,4 @@
-//! A request for a key that this node does not own: an owner coordinates it, or a fallback where no owner
-//! can.
+//! Forwarding of a request for a key that this node does not own: an owner coordinates it, or else a fallback.
 
 use super::effect::Effect;
 use super::peers::NoCredit;
@@ -20,13 +19,13 @@ pub(super) struct Forwarding {
     tried: Places,
     /// The owners that have the request and have not replied.
     in_flight: Places,
-    /// When another owner gets a read, too.
+    /// When a read is hedged to another owner.
     hedge_at: Moment,
-    /// Whether an owner was skipped for want of credits.
+    /// Whether an owner was skipped because it had no credits left.
     credits_spent: bool,
-    /// The refusal of an owner where another may decide otherwise.
+    /// An owner's refusal that may not apply to other owners.
     refusal: Option<RequestError>,
-    /// Whether a write was sent to an owner that may have kept it and will not say.
+    /// Whether a write was sent to an owner that may have stored it and will not reply.
     may_be_kept: bool,
 }
 
@@ -59,8 +58,8 @@ impl Forwarding {
         !self.is_write
     }
 
-    /// Takes the reply of the node that coordinated. If it could not even start, the next owner gets the
-    /// request; the request id makes that safe.
+    /// Handles the reply of the coordinating node. If that node could not start the request, the next owner gets it;
+    /// the request id makes the retry safe.
     pub(super) fn on_outcome<C>(
         &mut self,
         from: NodeId,
@@ -74,7 +73,7 @@ impl Forwarding {
         step.peers.give_forward(from, len, step.now);
         match outcome {
             Err(RequestError::NotServing { .. }) => self.try_next(step),
-            // Its clock, disk and links are its own: another owner's may be right.
+            // These errors concern one owner's clock, disk or links: another owner may succeed.
             Err(
                 error @ (RequestError::ClockOff { .. }
                 | RequestError::DiskFull { .. }
@@ -96,14 +95,13 @@ impl Forwarding {
         }
     }
 
-    /// Removes an owner from those that have the request. Returns false if it was not among them.
+    /// Removes an owner from `in_flight`. Returns false if it was not in the set.
     fn ended<C>(&mut self, owner: NodeId, step: &Step<'_, C>) -> bool {
         let place = step.common.replica_set.place(owner);
         place.is_some_and(|place| self.in_flight.remove(place))
     }
 
-    /// Gives a read to another owner, too, once the others were slow. A write is not hedged: each owner
-    /// that coordinates it makes a version of its own.
+    /// Hedges a slow read to another owner. A write is not hedged: each coordinator would create its own version.
     pub(super) fn hedge<C>(&mut self, step: &mut Step<'_, C>) {
         if self.is_read() && step.now >= self.hedge_at {
             self.send_next(step);
@@ -116,8 +114,8 @@ impl Forwarding {
         self.try_next(step);
     }
 
-    /// Passes a refusal on, unless it promises that nothing was written and an earlier owner may have
-    /// written: the client's error speaks of all attempts, not of the last.
+    /// Passes a refusal to the client, unless the refusal implies that nothing was written and an earlier owner may
+    /// have stored the write: the client's error must hold for all attempts.
     fn refuse<C>(&self, error: RequestError, step: &mut Step<'_, C>) {
         if self.may_be_kept && !error.leaves_the_outcome_open() {
             return step.unreachable(self.tally());
@@ -142,7 +140,7 @@ impl Forwarding {
         self.refuse(refusal.unwrap_or_else(|| no_owner_up(step)), step);
     }
 
-    /// Sends the request to the next owner that takes it. Returns false if there is none.
+    /// Sends the request to the next available owner. Returns false if there is none.
     fn send_next<C>(&mut self, step: &mut Step<'_, C>) -> bool {
         while let Some(owner) = self.next_owner(step) {
             if self.send(owner, step) {
@@ -152,8 +150,7 @@ impl Forwarding {
         false
     }
 
-    /// The owner with the lowest latency among those in the best state, in the own zone if there is one; the first of
-    /// several.
+    /// The owner with the best state and then the lowest latency, in the local zone if possible. Ties go to the first.
     fn next_owner<C>(&self, step: &Step<'_, C>) -> Option<usize> {
         let rank = |place: &usize| {
             let owner = step.common.replica_set.node(*place);
@@ -164,8 +161,7 @@ impl Forwarding {
         untried.iter().min_by_key(rank)
     }
 
-    /// Sends the request to the next fallback, unless an owner is only busy. Returns false if there is
-    /// none.
+    /// Sends the request to the next fallback, unless an owner is merely busy. Returns whether it was sent.
     fn send_to_fallback<C>(&mut self, step: &mut Step<'_, C>) -> bool {
         let quorum = &step.common.quorum;
         let allowed = match self.is_write {

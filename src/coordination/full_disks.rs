@@ -1,6 +1,6 @@
 //! Refuses a put before it has any effect if too many owners have full disks.
 //!
-//! Replicas still store records between their reserve and half of it, which covers the delay of gossip and read repair.
+//! Replicas accept records until half of their disk reserve is used, which allows for gossip delay and read repair.
 
 use super::machine::Coordinator;
 use crate::message::client::RequestError;

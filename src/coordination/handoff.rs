@@ -1,17 +1,17 @@
-//! The delivery of a hinted record (REPLICATION.md, section 7).
+//! Hinted handoff: the delivery of one record (REPLICATION.md, section 7).
 //!
 //! ```text
-//!   owner     the local record ─► a put to the owner that missed it, synced ─► its hint goes
-//!   fallback  the local record ─► puts to all owners, synced ─► the record goes with its hints
+//!   owner     the local record ─► a put to the owner that missed it, synced ─► the hint is removed
+//!   fallback  the local record ─► puts to all owners, synced ─► the record and its hints are removed
 //! ```
 //!
-//! Once the layout gives the key to others, the record of a former owner or of its fallback goes to all current owners,
-//! unless their clocks say that they have it.
+//! After a layout change, a record held for a former owner is sent to all current owners, unless their slice clocks
+//! show that they have it.
 //!
-//! Both only if the local record is still the same. A fallback whose record has not reached all owners
-//! keeps it, with hints for those that miss it. One whose record is corrupt delivers the merge of the
-//! owners' records instead: other copies of what it has lost are among them, or have hints of their own. If no
-//! owner has the key, its record stays as it is until the key is written again.
+//! Hints and records are removed only if the local record is unchanged. A fallback keeps a record that has not reached
+//! all owners, with hints for the owners that lack it. A fallback whose record is corrupt delivers the merge of the
+//! owners' records instead: other copies of the lost writes are on the owners, or have their own hints. If no owner has
+//! the key, the corrupt record stays until the key is written again.
 
 use std::sync::Arc;
 
@@ -38,29 +38,29 @@ use crate::version::Record;
 /// A record to deliver.
 #[derive(Clone, Debug)]
 pub struct Missed {
-    /// The owner that has missed it. If it is none any more, all owners get the record.
+    /// The owner that missed the record. If it no longer owns the key, all current owners get the record.
     pub owner: NodeId,
     pub target: Target,
-    /// What the owners have processed, if all of them have said.
+    /// The dots that all owners have processed, if every owner has reported its clock.
     pub known: Option<Known>,
 }
 
-/// What all owners of a slice have processed durably, and the view under which they owned it.
+/// The dots that all owners of a slice have processed durably, and the view under which they owned the slice.
 #[derive(Clone, Debug)]
 pub struct Known {
     pub view: View,
-    /// The common part of their clocks.
+    /// The minimum of the owners' slice clocks.
     pub clock: Arc<SliceClock>,
 }
 
 #[derive(Debug)]
 pub(super) struct Handoff {
     owner: NodeId,
-    /// What all owners have processed.
+    /// The dots that all owners have processed.
     known: Option<Arc<SliceClock>>,
     /// The record, once it is sent.
     sent: Option<Bytes>,
-    /// The owners that have synced it.
+    /// The owners that have synced the record.
     held_by: Places,
     /// The records of the owners, if the local one is corrupt.
     merge: Option<Box<ReadMerge>>,
@@ -159,7 +159,7 @@ impl Handoff {
             reply if !step.is_local(place) => self.got_of_owner(place, reply, step),
             RecordReply::Record(record) => self.send(record, step),
             RecordReply::Failed(error) => Err(error),
-            // It went when all owners had it, and this hint came later.
+            // The record was removed once all owners had it, and this hint was written later.
             RecordReply::Absent => {
                 self.forget_hint(step);
                 Ok(())
@@ -171,7 +171,7 @@ impl Handoff {
         }
     }
 
-    /// Reads what the owners have, all of them.
+    /// Reads the record from every owner.
     fn ask_owners<C>(&mut self, step: &mut Step<'_, C>) -> Result<(), ReplicaError> {
         self.merge = Some(Box::default());
         let mut owners = step.common.replica_set.owners().iter();
@@ -197,7 +197,7 @@ impl Handoff {
         }
         merge.update(step.common.target.bucket.conflict);
         if merge.record().history().is_empty() {
-            // Nothing replaces what the corrupt record held, so it stays for people to see.
+            // No owner has a replacement, so the corrupt record stays for the operator to inspect.
             return Err(ReplicaError::Corrupt);
         }
         let merged = merge.encoded();
@@ -227,7 +227,7 @@ impl Handoff {
             others.remove(owner);
             Self::send_to(owner, &record, step)?;
         } else if others.is_empty() {
-            // The owners have the record: this node is one, and the hint is for a former one.
+            // The hint is for a former owner and this node is a current one, so the owners have the record.
             self.sent = Some(record);
             self.conclude_as(vec![self.owner], Places::default(), step);
             return Ok(());
@@ -244,7 +244,7 @@ impl Handoff {
         Ok(())
     }
 
-    /// Whether every owner has processed all that the record has seen.
+    /// Whether every owner has processed the record's whole history.
     fn is_known(&self, record: &Bytes) -> bool {
         self.known.as_ref().is_some_and(|clock| {
             let record = Record::decode_unchecked(record);
@@ -252,7 +252,7 @@ impl Handoff {
         })
     }
 
-    /// Whether the layout has given the key to others since this node got the record.
+    /// Whether a layout change has moved the key to other owners since this node stored the record.
     fn is_for_no_owner<C>(&self, step: &Step<'_, C>) -> bool {
         let replica_set = &step.common.replica_set;
         let owner = replica_set.place(self.owner);
@@ -314,7 +314,7 @@ impl Handoff {
         };
         let mut held_by = nodes_in(self.held_by, step);
         if !held_by.contains(&self.owner) && !nodes_in(missed_by, step).contains(&self.owner) {
-            // It is no owner any more.
+            // The hint's node no longer owns the key.
             held_by.push(self.owner);
         }
         self.conclude_as(held_by, missed_by, step);
@@ -326,7 +326,7 @@ impl Handoff {
         };
         let delivery = Delivery {
             record: match self.merge {
-                // In place of a corrupt one.
+                // The merge was sent instead of the corrupt local record.
                 Some(_) => Bytes::new(),
                 None => record,
             },

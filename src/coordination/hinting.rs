@@ -1,7 +1,7 @@
-//! The hints behind a write that some owners have missed (REPLICATION.md, section 7).
+//! Recording of hints after a write that some owners have missed (REPLICATION.md, section 7).
 //!
-//! The coordinator's own replica records them, since it holds the record. They are written once nothing
-//! else of the write is in flight.
+//! The coordinator's own replica stores the hints, since it holds the record. They are written once no other request of
+//! the write is in flight.
 
 use super::step::Step;
 use crate::quorum::Places;
@@ -14,7 +14,7 @@ pub(super) struct Hinting {
 }
 
 impl Hinting {
-    /// Starts for the owners that the write has missed.
+    /// Starts recording hints for the owners that missed the write.
     pub(super) fn start<C>(step: &mut Step<'_, C>) -> Self {
         let missed = std::mem::take(&mut step.common.missed);
         let hinting = Self { missed };
@@ -44,14 +44,14 @@ impl Hinting {
         let ReplicaReply::Stored(outcome) = reply else {
             return;
         };
-        // A store that has failed ends its node, and any other error is none of a hint's.
+        // Only a restart needs a retry: a store failure stops the node, and no other error applies to hints.
         if step.put_ended(place) && outcome == Err(ReplicaError::Restarted) {
             self.record(step);
         }
     }
 }
 
-/// Whether an owner that replied so needs a hint. Overload makes none: they would add to it.
+/// Whether an owner that failed with this error needs a hint. Overload creates none: hints would add load.
 pub(super) fn needs_a_hint(error: &ReplicaError) -> bool {
     match error {
         ReplicaError::Unreachable

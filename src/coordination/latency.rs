@@ -2,15 +2,14 @@
 
 use std::time::Duration;
 
-/// A running estimate of a quantile: each sample moves it a little, up by nineteen times the step that
-/// it moves down, so that it settles where one sample in twenty is above it (stochastic approximation
-/// after Robbins and Monro).
+/// A running quantile estimate. Each sample moves it up by nineteen steps or down by one, so it converges where one
+/// sample in twenty is above it (Robbins-Monro stochastic approximation).
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ObservedP95 {
     micros: f64,
 }
 
-/// The step of the estimate per sample, as a share of it.
+/// The step per sample, as a fraction of the estimate.
 const STEP: f64 = 0.02;
 
 impl ObservedP95 {

@@ -1,7 +1,7 @@
 //! The repair of a local record that anti-entropy or the scrub has found corrupt.
 //!
-//! A read would not do: an owner that still copies or rebuilds its slice gives reads no record, and can't finish while it
-//! has a corrupt one.
+//! A read repair is not enough: an owner that is still receiving or rebuilding its slice serves no reads, and can't
+//! finish while it has a corrupt record.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ use crate::quorum::{Quorum, QuorumKind};
 use crate::ring::Target;
 use crate::time::Moment;
 
-/// The longest time until the reply. The repair goes on without it.
+/// The timeout of the reply. The repair continues after it.
 const WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// The repair counts replies by its own rule.
@@ -31,7 +31,7 @@ const NO_QUORUM: Quorum = Quorum {
 };
 
 impl<C> Coordinator<C> {
-    /// Replaces the local record of a key by those of the other owners. Replies once these are read, or have failed.
+    /// Replaces the local record with the merge of the other owners' records. Replies once those reads have ended.
     pub fn repair_local(
         &mut self,
         client: C,
@@ -44,7 +44,7 @@ impl<C> Coordinator<C> {
         let can_start = self.operations.len() < OPERATIONS_MAX
             && !failpoints::is_planted(PlantedBug::LeaveTheCorrupt);
         let Some(local) = local.filter(|_| can_start) else {
-            // The next comparison or pass finds the record again, if this node still owns it.
+            // The next exchange or scrub finds the record again, if this node still owns it.
             return effects.push(Effect::Reply(client, Err(RequestError::overloaded())));
         };
         let view = self.ring.layout().view();

@@ -35,7 +35,7 @@ use crate::version::{ContextSecret, Stamp};
 pub struct Coordinator<C> {
     pub(super) node: NodeId,
     pub(super) ring: Arc<Ring>,
-    /// Nothing until the peers were asked for their time.
+    /// `None` until the clock offsets to the peers are measured.
     pub(super) clocks: Arc<Option<ClockOffsets>>,
     pub(super) secret: ContextSecret,
     pub(super) options: CoordinatorOptions,
@@ -43,14 +43,13 @@ pub struct Coordinator<C> {
     pub(super) held: usize,
     pub(super) peers: Peers,
     p95: ObservedP95,
-    /// The heartbeats of the peers; nothing until they are given.
+    /// The heartbeats of the peers; `None` until the caller sets them.
     pub(super) gossip: Option<Arc<Gossip>>,
     pub(super) counters: CoordinatorCounters,
 }
 
 impl<C> Coordinator<C> {
-    /// A coordinator without operations. No other coordinator of this process may have had its start
-    /// number.
+    /// The start number must be unique among the coordinators of this process.
     pub fn new(
         node: NodeId,
         shard: ShardId,
@@ -74,32 +73,31 @@ impl<C> Coordinator<C> {
         }
     }
 
-    /// The ring with which further requests begin, to be kept up to date.
+    /// The ring for new requests. The caller keeps it up to date.
     pub fn ring_mut(&mut self) -> &mut Arc<Ring> {
         &mut self.ring
     }
 
-    /// The offsets of the peers' clocks, to be kept up to date.
+    /// The offsets of the peers' clocks. The caller keeps them up to date.
     pub fn clocks_mut(&mut self) -> &mut Arc<Option<ClockOffsets>> {
         &mut self.clocks
     }
 
-    /// The heartbeats of the peers, to be kept up to date.
+    /// The heartbeats of the peers. The caller keeps them up to date.
     pub fn gossip_mut(&mut self) -> &mut Option<Arc<Gossip>> {
         &mut self.gossip
     }
 
-    /// The number of operations, those included whose client has its reply.
+    /// The number of operations, including those that have already replied to their client.
     pub fn operations(&self) -> usize {
         self.operations.len()
     }
 
-    /// What it has counted.
     pub fn counters(&self) -> CoordinatorCounters {
         self.counters
     }
 
-    /// Goes on from the counters of an earlier coordinator.
+    /// Continues from the counters of an earlier coordinator.
     pub fn count_on(&mut self, earlier: CoordinatorCounters) {
         self.counters += earlier;
     }
@@ -114,7 +112,6 @@ impl<C> Coordinator<C> {
         self.peers.detector.changes()
     }
 
-    /// Starts a request.
     pub fn start(
         &mut self,
         request: ClientRequest<C>,
@@ -134,7 +131,7 @@ impl<C> Coordinator<C> {
         self.count(kind, Duration::ZERO, &effects[before..]);
     }
 
-    /// Takes a reply of this shard's own replica. The ring has to be up to date.
+    /// Handles a reply from this shard's own replica. The ring must be up to date.
     pub fn on_local(
         &mut self,
         id: OperationId,
@@ -148,7 +145,7 @@ impl<C> Coordinator<C> {
         });
     }
 
-    /// Takes the outcome of a put at another owner, which has replied under this view.
+    /// Handles the outcome of a put at another owner, which replied under `view`.
     pub fn on_stored(
         &mut self,
         from: NodeId,
@@ -164,7 +161,7 @@ impl<C> Coordinator<C> {
         });
     }
 
-    /// Takes the stamp to which a put has lost at another owner, before the outcome of that put.
+    /// Handles the stamp that outranked a put at another owner. It arrives before the put's outcome.
     pub fn on_outranked(
         &mut self,
         from: NodeId,
@@ -178,7 +175,7 @@ impl<C> Coordinator<C> {
         });
     }
 
-    /// Takes the record of another owner, which has replied under this view.
+    /// Handles the record of another owner, which replied under `view`.
     pub fn on_got(
         &mut self,
         from: NodeId,
@@ -194,7 +191,7 @@ impl<C> Coordinator<C> {
         });
     }
 
-    /// Takes the reply of a node that has coordinated a forwarded request.
+    /// Handles the reply to a forwarded request.
     pub fn on_forwarded(
         &mut self,
         from: NodeId,
@@ -210,14 +207,13 @@ impl<C> Coordinator<C> {
         });
     }
 
-    /// Notes that the link to a peer is up.
     pub fn on_peer_up(&mut self, peer: NodeId) {
         self.peers.up(peer);
     }
 
     /// Notes that the link to a peer is down: requests in flight to it get no reply.
     pub fn on_peer_down(&mut self, peer: NodeId, now: Moment, effects: &mut Vec<Effect<C>>) {
-        // First of all, or an operation could turn to the same peer again.
+        // Must come first, or an operation could retry the same peer.
         self.peers.down(peer, now);
         for id in self
             .operations
@@ -251,8 +247,7 @@ impl<C> Coordinator<C> {
         }
     }
 
-    /// Judges the peers, replies to clients that have waited too long, and hedges slow reads. To be called
-    /// every few milliseconds.
+    /// Runs the failure detector, times out requests, and hedges slow reads. Call it every few milliseconds.
     pub fn sweep(&mut self, now: Moment, effects: &mut Vec<Effect<C>>) {
         let detector = &mut self.peers.detector;
         let gossip = self.gossip.as_ref();
@@ -266,7 +261,7 @@ impl<C> Coordinator<C> {
         }
     }
 
-    /// Lets an operation take one input, and removes it when it is over.
+    /// Passes one input to an operation, and removes the operation when it is over.
     fn step(
         &mut self,
         id: OperationId,
@@ -293,13 +288,12 @@ impl<C> Coordinator<C> {
         };
         input(state, &mut step);
         state.follow_up(&mut step);
-        // A read holds the records that were read for it.
+        // The records that a read has received count against the memory limit.
         self.held += common.held.saturating_sub(held);
         self.end_step(id, now, effects);
         self.count(kind, waited, &effects[before..]);
     }
 
-    /// Starts an operation of this kind.
     pub(super) fn insert(
         &mut self,
         mut common: Common<C>,

@@ -6,16 +6,15 @@
 //!   read     local replica ─► digest to the others ─► R places agree ────────────────► reply
 //!                                               └─► they differ: merge, write back to W ─┘
 //!   blind    in a bucket that refuses conflicts: a read, then a write
-//!   forward  no owner here: the first owner that takes it coordinates, or else a fallback
-//!   repair   behind a read or write that met a corrupt record: all others ─► their merge
-//!   hints    behind a write that owners have missed: the local replica records who they are
+//!   forward  this node is no owner: the first available owner coordinates, or else a fallback
+//!   repair   after a read or write that found a corrupt record: all other owners ─► their merge
+//!   hints    after a write that owners have missed: the local replica stores a hint for each
 //!   handoff  a hint's record to its owner, synced ─► the hint is removed
 //! ```
 //!
-//! Operations live in a slab and are named by an id that never comes back. A reply counts for the place
-//! of its sender, once, and only if a request to that place is in flight. An operation stays behind its
-//! reply until nothing is in flight: late replies of a read are repaired, and credits are given back
-//! exactly once.
+//! Operations live in a slab, under ids that are never reused. A reply counts for the place of its sender, once, and
+//! only if a request to that place is in flight. An operation outlives its reply to the client until nothing is in
+//! flight: late replies still trigger read repair, and credits are released exactly once.
 
 mod blind_put;
 mod corrupt_repair;

@@ -1,4 +1,4 @@
-//! One operation: what all have in common, and the state machine of its kind.
+//! One operation: the state common to all kinds, and the state machine of its kind.
 
 use std::time::Duration;
 
@@ -37,7 +37,7 @@ impl<C> Operation<C> {
         self.common.is_over() && !forwarding
     }
 
-    /// Whether the end of a peer's link concerns it.
+    /// Whether the operation is affected when this peer's link goes down.
     pub(super) fn involves(&self, peer: NodeId) -> bool {
         let in_flight = self.common.puts.or(self.common.gets);
         let place = self.common.replica_set.place(peer);
@@ -45,8 +45,8 @@ impl<C> Operation<C> {
             || place.is_some_and(|place| in_flight.contains(place))
     }
 
-    /// Whether a sweep has to look at it: it is late, a read that may be hedged, or a write that an owner
-    /// has not acknowledged for long.
+    /// Whether a sweep must visit the operation: it is past its deadline, a read that may be hedged, or a write with an
+    /// overdue acknowledgement.
     pub(super) fn is_due(&self, now: Moment, silent_after: Duration) -> bool {
         let slow = match &self.state {
             State::Read(_) => true,
@@ -59,7 +59,6 @@ impl<C> Operation<C> {
 }
 
 impl State {
-    /// Takes a reply of an owner.
     pub(super) fn on_reply<C>(
         &mut self,
         from: NodeId,
@@ -69,8 +68,8 @@ impl State {
         let Some(place) = step.common.replica_set.place(from) else {
             return;
         };
-        // A record that is found corrupt during a repair is left to the next operation that meets it:
-        // the other owners may have replied before.
+        // A record found corrupt during a repair is left to the next operation on the key: the other owners' replies
+        // may predate the corruption.
         let of_owner = step.common.replica_set.is_owner(place);
         if of_owner && is_corrupt(&reply) && !matches!(self, Self::CorruptRepair(_)) {
             step.common.corrupt.insert(place);
@@ -85,7 +84,6 @@ impl State {
         }
     }
 
-    /// Takes the end of a peer's link.
     pub(super) fn on_peer_down<C>(&mut self, peer: NodeId, step: &mut Step<'_, C>) {
         if let Self::Forward(forward) = self {
             return forward.on_peer_down(peer, step);
@@ -94,7 +92,7 @@ impl State {
         self.on_failure(peer, &unreachable, step);
     }
 
-    /// Fails whatever is in flight to an owner.
+    /// Fails every request in flight to an owner.
     pub(super) fn on_failure<C>(
         &mut self,
         from: NodeId,
@@ -106,15 +104,14 @@ impl State {
         self.on_reply(from, ReplicaReply::Got(failed), step);
     }
 
-    /// Replies to a client that has waited too long, hedges slow reads, and turns to fallbacks where
-    /// owners are silent.
+    /// Times out the request, hedges slow reads, and uses fallbacks for silent owners.
     pub(super) fn on_time<C>(&mut self, step: &mut Step<'_, C>) {
         let late = step.common.deadline <= step.now;
         let is_old = step.common.waits_since(step.now) >= step.options.silent_after;
         match self {
             Self::Read(read) if late => read.time_out(step),
             Self::Read(read) if is_old => {
-                // After a pause of this node it may be the first check.
+                // After a pause of this node, this may be the read's first sweep.
                 read.hedge(step);
                 read.on_silence(step);
             }
@@ -129,8 +126,8 @@ impl State {
         }
     }
 
-    /// Once an operation is over, records hints for the owners that it has missed, and then repairs the
-    /// corrupt records that it has met.
+    /// Once an operation is over, records hints for the owners that missed it, then repairs the corrupt records that it
+    /// found.
     pub(super) fn follow_up<C>(&mut self, step: &mut Step<'_, C>) {
         if !step.common.is_over() {
             return;

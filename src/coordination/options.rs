@@ -1,4 +1,4 @@
-//! What an operator chooses for coordinators.
+//! Coordinator settings.
 
 use std::time::Duration;
 
@@ -6,10 +6,9 @@ use super::latency::ObservedP95;
 use crate::config::ReadFanout;
 use crate::failure::DetectorOptions;
 
-/// The settings of a coordinator.
 #[derive(Clone, Copy, Debug)]
 pub struct CoordinatorOptions {
-    /// The age of its stamp at which an attempt of a write is refused: tombstone GC counts on that.
+    /// A write attempt whose stamp is older than this is refused. Tombstone GC relies on this limit.
     pub attempt_age_max: Duration,
     /// How many owners a read asks at first.
     pub read_fanout: ReadFanout,
@@ -18,7 +17,7 @@ pub struct CoordinatorOptions {
     pub hedge_max: Duration,
     /// The silence after which a peer counts as down.
     pub silent_after: Duration,
-    /// The wait for a reply that counts as slow.
+    /// The reply latency that counts as slow.
     pub slow_after: Duration,
 }
 
@@ -27,7 +26,7 @@ impl CoordinatorOptions {
         p95.get().clamp(self.hedge_min, self.hedge_max)
     }
 
-    /// How long an owner that coordinates may be silent: it hedges its own reads meanwhile.
+    /// The wait before a forwarded read is hedged. It leaves the coordinating owner time to hedge its own reads.
     pub(super) fn forward_hedge_after(&self) -> Duration {
         2 * self.hedge_max
     }

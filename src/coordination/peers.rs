@@ -1,4 +1,4 @@
-//! The peers of one coordinator: credits (rule 11), and who may take one (`src/failure/`).
+//! The peers of one coordinator: their credits (rule 11), and their availability (`src/failure/`).
 
 use std::collections::BTreeMap;
 
@@ -13,11 +13,11 @@ use crate::time::Moment;
 pub struct PeerCredits {
     /// Replica requests in flight.
     pub replica: u32,
-    /// Their bytes.
+    /// The bytes of those replica requests.
     pub replica_bytes: usize,
     /// Forwarded requests in flight.
     pub forward: u32,
-    /// Their bytes.
+    /// The bytes of those forwarded requests.
     pub forward_bytes: usize,
 }
 
@@ -45,7 +45,6 @@ impl From<Away> for NoCredit {
 }
 
 impl Peers {
-    /// No peers.
     pub(super) fn new(options: DetectorOptions) -> Self {
         Self {
             credits: BTreeMap::new(),
@@ -69,13 +68,13 @@ impl Peers {
         self.credits_of(node).check_replica()
     }
 
-    /// Whether a peer takes replica requests, even if it has replied to none for long.
+    /// Whether a peer has credits for a replica request, even if the peer is silent.
     pub(super) fn has_credits(&self, node: NodeId) -> bool {
         self.is_linked(node) && self.credits_of(node).check_replica().is_ok()
     }
 
-    /// Takes the credits of a replica request. A silent peer gets it as a probe, or if the request can't do
-    /// without.
+    /// Takes the credits for a replica request. A silent peer gets the request only as a probe, or if the quorum needs
+    /// that peer.
     pub(super) fn take_replica(
         &mut self,
         node: NodeId,
@@ -100,8 +99,7 @@ impl Peers {
         Ok(())
     }
 
-    /// Whether a peer has credits that no client's request will miss: background work takes the first
-    /// quarter alone.
+    /// Whether background work may use a peer's credits. It gets only the first quarter; the rest is for clients.
     pub(super) fn has_room_for_background(&self, node: NodeId) -> bool {
         let credits = self.credits_of(node);
         self.is_linked(node)
@@ -117,7 +115,7 @@ impl Peers {
         self.detector.replied(node, Class::Replica, waiting, now);
     }
 
-    /// As with replica requests, one that exceeds the remaining credits is sent if any are left.
+    /// As with replica requests, a request larger than the remaining credits is sent if any credits are left.
     pub(super) fn take_forward(
         &mut self,
         node: NodeId,

@@ -29,7 +29,7 @@ pub(super) enum Work {
 }
 
 impl Work {
-    /// Whether fallbacks count for it.
+    /// Whether fallbacks count towards the quorum (sloppy quorum).
     fn allows_fallbacks(&self, quorum: &Quorum) -> bool {
         match self {
             Self::Read(_) => quorum.reads_from_fallbacks(),
@@ -38,7 +38,7 @@ impl Work {
         }
     }
 
-    /// The number of owners that it needs beside fallbacks.
+    /// The number of replies that must come from owners rather than fallbacks.
     pub(super) fn required_of_owners(&self, quorum: &Quorum) -> u8 {
         match self {
             Self::Read(_) => quorum.pr,
@@ -47,7 +47,7 @@ impl Work {
         }
     }
 
-    /// The number of replicas that it needs.
+    /// The number of replicas that must reply.
     pub(super) fn required(&self, quorum: &Quorum) -> u8 {
         let write = quorum.write_quorum();
         match self {
@@ -57,21 +57,21 @@ impl Work {
         }
     }
 
-    /// The same with the majorities by zone.
+    /// Like `required`, including the majorities per zone.
     pub(super) fn required_by_zone(&self, target: &Target, quorum: &Quorum) -> u8 {
         let readers = u8::try_from(target.readers().len()).unwrap_or(u8::MAX);
         let readers = target.zones.with_lost(Places::first(readers));
         let of_kind = |kind| {
             let zones = target.zones.majorities(kind, readers);
             let sum: u8 = zones.iter().map(|zone| zone.required).sum();
-            // Owners in no zone are in a majority with the others.
+            // Owners without a zone form a majority together with the other owners.
             sum.min(readers.len())
         };
         let by_zone = self.kinds(quorum).map(of_kind);
         by_zone.into_iter().fold(self.required(quorum), u8::max)
     }
 
-    /// The kinds of its quorums, one for each of its steps.
+    /// The quorum kind of each step of the request.
     pub(super) fn kinds(&self, quorum: &Quorum) -> [QuorumKind; 2] {
         match self {
             Self::Read(_) => [quorum.r; 2],
@@ -106,7 +106,7 @@ impl<C> Coordinator<C> {
             return Err(RequestError::overloaded());
         }
         let quorum = target.quorum(&options(key_request))?;
-        // The client's node has forwarded the request if this one is another.
+        // For a forwarded request, the local zone is that of the node that the client contacted.
         let node = request.forwarded_by.unwrap_or(self.node);
         target.zones = self.zones(&target, &quorum, node);
         let mut work = self.work(request, &target, wall)?;
@@ -119,7 +119,7 @@ impl<C> Coordinator<C> {
             });
         }
         let forwarded = request.forwarded_by.is_some();
-        // The coordinator that forwards may know another phase of a change.
+        // The forwarding node may be in another phase of a layout change.
         let is_owner = target.readers().contains(&self.node)
             || forwarded && target.owners().contains(&self.node);
         if is_owner || self.is_in_charge(&target, work.allows_fallbacks(&quorum), forwarded) {
@@ -155,7 +155,7 @@ impl<C> Coordinator<C> {
         })
     }
 
-    /// The owners by zone as a node sees them, as far as the quorum has to know.
+    /// The owners by zone from the perspective of `node`, in as much detail as the quorum needs.
     fn zones(&self, target: &Target, quorum: &Quorum, node: NodeId) -> Zones {
         let (layout, owners) = (self.ring.layout(), target.owners());
         match quorum.is_by_zone() {
@@ -167,8 +167,8 @@ impl<C> Coordinator<C> {
         }
     }
 
-    /// A forwarded write may arrive before the first measurement of clock offsets: this node stamps none
-    /// until it knows its own offset.
+    /// A forwarded write may arrive before clock offsets are first measured. This node stamps no write until it knows
+    /// its own offset.
     fn check_clock(&self, now: Moment, wall: WallTime) -> Result<(), RequestError> {
         let unknown = || RequestError::NotServing {
             node: self.node,

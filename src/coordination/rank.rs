@@ -5,22 +5,22 @@ use crate::replica::ClientWrite;
 use crate::time::WallTime;
 use crate::version::Stamp;
 
-/// How far a stamp may be ahead of a coordinator's time without being from the future.
+/// How far a stamp may be ahead of the coordinator's time before it counts as a future stamp.
 const STAMP_LEAD_MS: u64 = 1_000;
 
-/// The stamps to which a last-writer-wins write has lost on its quorum.
+/// The stamps that have outranked a last-writer-wins write within its quorum.
 #[derive(Debug)]
 pub(super) struct Rank {
-    /// The time of the cluster when the attempt began.
+    /// The cluster time when the attempt began.
     now: WallTime,
-    /// The least winning stamp for which the client stamps the write again.
+    /// The lowest winning stamp that makes the client restamp the write.
     least: Option<Stamp>,
     winner: Option<Stamp>,
 }
 
 impl Rank {
-    /// An earlier attempt of a `repeated` write may have been read and replaced since: only a stamp from the future proves
-    /// that the winner is no later write.
+    /// An earlier attempt of a `repeated` write may have been read and replaced since. Only a future stamp proves that
+    /// the winner is not such a later write.
     pub(super) fn new(write: &ClientWrite, repeated: bool) -> Self {
         let may_be_restamped = write.issued.is_some_and(|issued| !issued.is_final)
             && !write.deletes_what_it_saw()
@@ -44,7 +44,7 @@ impl Rank {
         self.winner = self.winner.max(Some(stamp));
     }
 
-    /// The winning stamp and the time of the cluster, if the client has to stamp the write again.
+    /// The winning stamp and the cluster time, if the client must restamp the write.
     pub(super) fn outranked(&self) -> Option<(Stamp, WallTime)> {
         let (winner, least) = self.winner.zip(self.least)?;
         (winner >= least).then_some((winner, self.now))

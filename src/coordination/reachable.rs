@@ -9,20 +9,20 @@ use crate::node::NodeId;
 use crate::quorum::{PLACES_MAX, Places, Quorum};
 use crate::ring::Target;
 
-/// Some replicas of a key, counted by what this coordinator can send them.
+/// Counts of a key's replicas, by availability to this coordinator.
 #[derive(Clone, Copy, Debug, Default)]
 struct Reachable {
-    /// Those that take a request now.
+    /// Replicas that can take a request now.
     free: u8,
-    /// Those that take one, but have replied to none for long.
+    /// Replicas that have credits but are silent.
     silent: u8,
-    /// Those that are up and not silent.
+    /// Replicas that are up and not silent.
     answering: u8,
 }
 
 impl<C> Coordinator<C> {
-    /// Whether this node coordinates a request for a key that it does not own: the request was forwarded
-    /// to it, or no owner and no fallback before it is up.
+    /// Whether this node coordinates a request for a key that it does not own: the request was forwarded here, or all
+    /// owners and all earlier fallbacks are down.
     pub(super) fn is_in_charge(
         &self,
         target: &Target,
@@ -100,7 +100,7 @@ impl<C> Coordinator<C> {
     /// The reachable owners, and fallbacks for the others.
     fn with_fallbacks(&self, owners: Reachable, n: usize, target: &Target) -> Reachable {
         let fallbacks = self.reachable(&target.placement.nodes[target.owners().len()..]);
-        // A busy owner has no fallback: overload is no outage.
+        // A busy owner gets no fallback: overload is not an outage.
         let away = u8::try_from(n).unwrap_or(u8::MAX) - owners.answering;
         Reachable {
             free: owners.free + fallbacks.free.min(away),
@@ -125,7 +125,7 @@ impl<C> Coordinator<C> {
     }
 }
 
-/// Whether so many replicas, and so many owners among them, can be reached. Returns whether silent ones are needed.
+/// Checks that enough replicas, and enough owners among them, are reachable. Returns whether silent ones are needed.
 fn judge(
     (required, of_owners): (u8, u8),
     (all, owners): (Reachable, Reachable),

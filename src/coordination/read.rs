@@ -1,5 +1,5 @@
-//! Get (REPLICATION.md, section 4): the local replica first, its summary to the others, hedged when they are
-//! slow. Where replies differ, the read goes on in `read_repair.rs`.
+//! Get (REPLICATION.md, section 4): reads the local replica, then sends its summary to the other owners (a digest
+//! read), and hedges if they are slow. If replies differ, the read continues in `read_repair.rs`.
 
 use super::read_merge::{ReadMerge, Verdict};
 use super::read_repair::ReadRepair;
@@ -24,28 +24,28 @@ pub(super) struct Read {
     seen: History,
     proof: Proof,
     notfound_ok: bool,
-    /// The dots that replies lacked when the local replica was last asked for a proof.
+    /// The number of dots missing from the replies when the local replica was last asked for a proof.
     unproven: usize,
     merge: ReadMerge,
     asked: Places,
-    /// The local record, once it was read.
+    /// The summary of the local record, once it is read.
     summary: Option<Summary>,
     hedge_at: Moment,
     hedged: bool,
     stopwatch: Stopwatch,
-    /// Writes the merged record back; only once replies have differed.
+    /// The read repair; `None` unless replies have differed.
     repair: Option<ReadRepair>,
     /// The blind put that waits for the result.
     blind_put: Option<Box<ClientWrite>>,
 }
 
-/// Whether the local replica has processed what the client has seen: the record of a deleted key goes once all
-/// owners have, and with it what a reply could cover.
+/// The check that the local replica has processed the client's context. Once all owners have processed a delete, its
+/// tombstone is purged, and no reply can cover that context.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Proof {
     Idle,
     Asked,
-    /// It has, and its record is read again: the first reply may be older.
+    /// The proof has succeeded, and the local record is read again: the first reply may predate the proof.
     Reading,
 }
 
@@ -125,7 +125,7 @@ impl Read {
         }
     }
 
-    /// Asks the remaining owners, once the others have been slow.
+    /// Asks the remaining owners once the first ones are slow.
     pub(super) fn hedge<C>(&mut self, step: &mut Step<'_, C>) {
         if self.hedged || step.now < self.hedge_at || self.repair.is_some() {
             return;
@@ -146,7 +146,7 @@ impl Read {
     pub(super) fn time_out<C>(&mut self, step: &mut Step<'_, C>) {
         match (&self.repair, self.tracker.progress()) {
             (Some(repair), _) => step.time_out(repair.tally()),
-            // It has its r replies and waits for one that covers the client's context.
+            // The read has r replies, and waits for one that covers the client's context.
             (None, Progress::Met) => self.not_caught_up(step),
             (None, _) => step.time_out(self.tracker.tally()),
         }
@@ -188,8 +188,8 @@ impl Read {
             return self.repair_late(step);
         }
         if let Some(repair) = &mut self.repair {
-            // A reply during a repair waits for its end: what it brings is not on enough owners to be
-            // shown. If it is what the repair sends, it counts as one more holder.
+            // A reply that arrives during a read repair is deferred: its new versions are on too few owners to be
+            // returned. If it equals the merged record, it counts as an acknowledgement of the repair.
             if self.merge.holds_merged(place) {
                 repair.acknowledge(place, step);
                 self.settle_repair(step);
@@ -241,8 +241,8 @@ impl Read {
         self.ask_fallbacks(lost, Places::default(), step);
     }
 
-    /// The places of which more have to be asked; none if the quorum is met once all reply that have been, apart from
-    /// silent owners.
+    /// The places from which more replicas must be asked. Empty if the replicas already asked, without the silent
+    /// owners, can meet the quorum.
     fn lacking<C>(&self, silent: Places, step: &Step<'_, C>) -> Places {
         self.tracker.lacking(step.common.gets.without(silent))
     }
@@ -271,7 +271,7 @@ impl Read {
         }
     }
 
-    /// Asks the owners that were passed over as silent. Returns false if there are none.
+    /// Asks the owners that were skipped as silent. Returns false if there are none.
     fn ask_silent<C>(&mut self, step: &mut Step<'_, C>) -> bool {
         let silent = step.turn_to_silent();
         silent.iter().for_each(|place| self.tracker.retry(place));
@@ -294,7 +294,7 @@ impl Read {
         sent.is_ok()
     }
 
-    /// The owners that can count and were not asked.
+    /// The owners that can count towards the quorum and were not asked.
     fn unasked(&self) -> Places {
         self.tracker.places().without(self.asked)
     }
@@ -311,7 +311,7 @@ impl Read {
         }
     }
 
-    /// Enough owners have replied: do they agree, and have they seen what the client has?
+    /// With enough replies, checks that they agree and cover the client's context.
     fn conclude<C>(&mut self, step: &mut Step<'_, C>) {
         if matches!(self.proof, Proof::Asked | Proof::Reading) {
             return;
@@ -329,7 +329,7 @@ impl Read {
         self.settle_repair(step);
     }
 
-    /// Asks the local replica whether it has processed what the replies lack, and then other owners.
+    /// Asks the local replica whether it has processed the dots that the replies lack; failing that, asks more owners.
     fn prove<C>(&mut self, step: &mut Step<'_, C>) {
         let local = step.local_place().filter(|local| {
             let is_owner = step.common.replica_set.is_owner(*local);
@@ -357,11 +357,11 @@ impl Read {
         self.settle(step);
     }
 
-    /// Asks every owner. If no other one can be asked, asks silent ones, and fallbacks: they may hold
-    /// writes for owners that were away.
+    /// Asks all remaining owners. If none can be asked, asks silent owners and fallbacks: a fallback may hold writes
+    /// for an owner that was down.
     fn ask_on<C>(&mut self, step: &mut Step<'_, C>) {
         let in_flight = step.common.gets;
-        // By zone, too: another one may know what the client has seen there.
+        // Also with a zone quorum: an owner in another zone may cover the client's context.
         self.ask_each(step.common.replica_set.readers().without(self.asked), step);
         if step.common.gets == in_flight {
             self.ask_silent(step);
@@ -421,7 +421,7 @@ impl Read {
         self.repair_late(step);
     }
 
-    /// Sends what late replies have brought to the owners that lack it. No client waits for that.
+    /// Repairs the owners that lack versions from late replies. No client waits for this repair.
     fn repair_late<C>(&mut self, step: &mut Step<'_, C>) {
         let rule = step.common.target.bucket.conflict;
         let dropped =
@@ -444,8 +444,8 @@ impl Read {
     }
 }
 
-/// Whether an owner is asked now that those in better states than `worst` have been. An owner that is up
-/// waits for the second turn while its last read is late.
+/// Whether to ask an owner in the pass for the state `worst`, after the passes for better states. An owner that is up
+/// but whose last read was late waits for the second pass.
 fn is_next<C>(place: usize, worst: PeerState, step: &mut Step<'_, C>) -> bool {
     let owner = step.common.replica_set.node(place);
     let detector = &mut step.peers.detector;

@@ -17,7 +17,7 @@ pub(super) enum Verdict {
 #[derive(Debug, Default)]
 pub(super) struct ReadMerge {
     replies: Vec<Reply>,
-    /// The digest that others were asked to compare with.
+    /// The digest that was sent to the other owners.
     compared: Option<Digest>,
     /// The merge as of the last update.
     merged: Record,
@@ -29,16 +29,16 @@ pub(super) struct ReadMerge {
 #[derive(Debug)]
 struct Reply {
     place: usize,
-    /// Nothing if the owner has no record, or one that does not decode.
+    /// `None` if the owner has no record, or its record does not decode.
     digest: Option<Digest>,
-    /// Nothing also if the reply was `Same`.
+    /// Also `None` if the reply was `Same`.
     record: Option<Bytes>,
     same: bool,
     undecodable: bool,
 }
 
 impl ReadMerge {
-    /// Takes a reply. Returns false if its record is malformed.
+    /// Adds a reply. Returns false if its record is malformed.
     pub(super) fn take(&mut self, place: usize, reply: RecordReply) -> bool {
         let (digest, record, same) = match reply {
             RecordReply::Same => (self.compared, None, true),
@@ -55,7 +55,7 @@ impl ReadMerge {
     fn push(&mut self, place: usize, digest: Option<Digest>, record: Option<Bytes>, same: bool) {
         if self.has_replied(place) {
             self.replies.retain(|reply| reply.place != place);
-            // Without what the replica had before: it may have found that obsolete.
+            // Restart the merge without this replica's earlier reply, whose versions may be obsolete now.
             (self.merged, self.merged_digest) = (Record::new(), None);
             self.merged_replies = 0;
         }
@@ -74,7 +74,7 @@ impl ReadMerge {
         self.compared
     }
 
-    /// Notes that the merged record was sent to a place, which is not stale from now on.
+    /// Notes that the merged record was sent to a place, which then no longer counts as stale.
     pub(super) fn sent_merged(&mut self, place: usize) {
         let merged = self.merged_digest;
         let sent = self.replies.iter_mut().filter(|reply| reply.place == place);
@@ -90,7 +90,7 @@ impl ReadMerge {
         self.merged_replies < self.replies.len()
     }
 
-    /// Merges the replies that have come. Cheap where all are the same.
+    /// Merges the replies received so far. Cheap if all are equal.
     pub(super) fn update(&mut self, rule: ConflictRule) -> Verdict {
         let before = self.merged_digest;
         for at in self.merged_replies..self.replies.len() {
@@ -117,8 +117,8 @@ impl ReadMerge {
         if reply.digest == self.merged_digest {
             return;
         }
-        // The digest was read after a check of the whole record; one whose body still does not
-        // decode was written wrong: it agrees with nothing.
+        // The checksum was verified when the digest was read, so this record was encoded wrongly. It matches no other
+        // reply.
         let Ok(record) = Record::decode(record) else {
             reply.digest = None;
             reply.undecodable = true;
@@ -149,7 +149,7 @@ impl ReadMerge {
         let counters = seen.covered();
         let counters = counters.map(|(origin, counter)| Dot { origin, counter });
         let history = self.merged.history();
-        // A single dot proves none before it.
+        // A single dot does not imply the earlier dots of its origin.
         let lacks = |dot: &Dot| history.up_to(dot.origin) < dot.counter;
         let singles = seen.dots().filter(|dot| !history.contains(*dot));
         counters.filter(lacks).chain(singles).collect()

@@ -1,7 +1,7 @@
-//! The write-back of a read whose replies differed.
+//! Blocking read repair: the write-back of a read whose replies differed.
 //!
-//! The merged record goes to enough owners to make W *before* the client gets it: else the next read
-//! could miss what this one has shown (REPLICATION.md, section 4).
+//! The merged record is written to W owners *before* the client gets it. Otherwise the next read could miss a value
+//! that this read has returned (REPLICATION.md, section 4).
 
 use super::read_merge::{ReadMerge, Verdict};
 use super::step::Step;
@@ -12,19 +12,19 @@ use crate::quorum::{Places, Progress, Tally, Tracker, majority};
 pub(super) struct ReadRepair {
     /// The replicas that hold the merged record.
     tracker: Tracker,
-    /// The replicas that it was sent to.
+    /// The replicas that the merged record was sent to.
     tried: Places,
 }
 
 impl ReadRepair {
-    /// Whether too few owners may have the merge. While a slice moves, equal replies are not enough: the next read may ask
-    /// the owners of the other epoch, and a put that has failed may be on none of those.
+    /// Whether too few owners may have the merged record. During a transfer, equal replies are not enough: the next
+    /// read may ask the owners of the other epoch, and a failed put may have reached none of them.
     pub(super) fn is_needed<C>(verdict: Verdict, merge: &ReadMerge, step: &Step<'_, C>) -> bool {
         let moves = step.common.replica_set.are_joint() && step.common.is_monotonic();
         verdict == Verdict::Differ || moves && !merge.record().history().is_empty()
     }
 
-    /// Sends the merged record to the owners that lack it, and to others where those are too few.
+    /// Sends the merged record to the stale owners, and to more replicas if that does not reach W.
     pub(super) fn start<C>(
         verdict: Verdict,
         merge: &mut ReadMerge,
@@ -50,12 +50,12 @@ impl ReadRepair {
         repair
     }
 
-    /// Sends what late replies have brought to the owners that lack it.
+    /// Sends versions from late replies to the owners that lack them.
     pub(super) fn send_late<C>(merge: &mut ReadMerge, step: &mut Step<'_, C>) {
         let in_flight = step.common.puts;
         for place in stale(merge, step).without(in_flight).iter() {
             step.note(place, || ExplainStep::Stale);
-            // An owner that can't be sent the record gets it from the next read.
+            // If the send fails, the next read repairs the owner.
             let _sent = send(place, merge, step);
         }
     }
@@ -77,7 +77,7 @@ impl ReadRepair {
         self.send_to_fallbacks(silent, merge, step);
     }
 
-    /// Sends the record to the owners that were passed over as silent. Returns false if there are none.
+    /// Sends the record to the owners that were skipped as silent. Returns false if there are none.
     pub(super) fn send_to_silent<C>(
         &mut self,
         merge: &mut ReadMerge,
@@ -91,7 +91,7 @@ impl ReadRepair {
         !silent.is_empty()
     }
 
-    /// Takes the outcome of a put.
+    /// Handles the outcome of a put.
     pub(super) fn stored<C>(
         &mut self,
         place: usize,
@@ -127,13 +127,12 @@ impl ReadRepair {
         }
     }
 
-    /// Where the stale owners are too few to make W, others get the record too, each once, and then
-    /// fallbacks.
+    /// If the stale owners are too few to reach W, sends the record to other owners, once each, and then to fallbacks.
     fn widen<C>(&mut self, merge: &mut ReadMerge, step: &mut Step<'_, C>) {
         let untried = step.common.replica_set.in_use().without(self.tried);
         let untried = untried.without(step.common.puts);
         for place in untried.without(step.common.corrupt).iter() {
-            // While a slice moves most strict reads write back, and must not depend on one owner that may hang.
+            // During a transfer most strict reads write back, and must not depend on one owner that may hang.
             let lacking = match step.common.replica_set.are_joint() {
                 true => self.tracker.lacking(Places::default()),
                 false => self.tracker.lacking(step.common.puts),

@@ -17,7 +17,7 @@ pub(super) fn reply_of<C>(
     if record.values_len() > ANSWER_VALUES_LEN_MAX {
         return Err(too_large(record, step));
     }
-    // A fallback has only the writes since the owners went down, so an unknown key may well exist.
+    // A fallback has only the writes since the owners went down, so a key that it lacks may still exist.
     let is_unknown = record.history().is_empty();
     if is_unknown && from_fallbacks && !notfound_ok {
         let owners = step.common.replica_set.readers().len();
@@ -38,7 +38,7 @@ pub(super) fn reply_of<C>(
     })
 }
 
-/// The error of a record that only merging can make: the client resolves it piece by piece.
+/// The error for a record that merges have made too large. The client resolves its siblings in parts.
 fn too_large<C>(record: &Record, step: &Step<'_, C>) -> RequestError {
     let excerpt = Excerpt::of(record, ANSWER_VALUES_LEN_MAX);
     RequestError::RecordTooLarge {

@@ -8,25 +8,24 @@ use crate::node::NodeId;
 use crate::quorum::{PLACES_MAX, Places, Quorum, QuorumKind, Tracker, Zones};
 use crate::ring::Target;
 
-/// The nodes of an operation, fixed when it begins: replies count by place, whatever becomes of the
-/// layout meanwhile. A place is an index into the preference list. Behind the owners are the fallbacks;
-/// each counts for the owner that it stands in for.
+/// The nodes of an operation, fixed at its start: replies count by place, even if the layout changes meanwhile. A place
+/// is an index into the preference list. The fallbacks follow the owners; each fallback counts for the owner that it
+/// stands in for.
 #[derive(Clone, Debug)]
 pub(super) struct ReplicaSet {
     nodes: PreferenceList,
     owners: Places,
     /// The owners that reads ask.
     readers: Places,
-    /// The owners in the other epoch; none if the slice does not move.
+    /// The owners in the other epoch; empty unless the slice is being transferred.
     joint: Places,
-    /// The owners by zone, as far as the request has to know.
+    /// The owners by zone, in as much detail as the request needs.
     zones: Zones,
     /// The places of the fallbacks in use, each with that of its owner.
     fallbacks: Vec<(u8, u8)>,
 }
 
 impl ReplicaSet {
-    /// The nodes for a key.
     pub(super) fn of(target: &Target) -> Self {
         let first = |nodes: &[NodeId]| Places::first(u8::try_from(nodes.len()).unwrap_or(u8::MAX));
         Self {
@@ -39,7 +38,6 @@ impl ReplicaSet {
         }
     }
 
-    /// The places of the owners.
     pub(super) fn owners(&self) -> Places {
         self.owners
     }
@@ -49,7 +47,7 @@ impl ReplicaSet {
         self.readers
     }
 
-    /// These places, those in the zone of the client's node first.
+    /// Iterates over `places`, starting with the zone of the client's node.
     pub(super) fn nearest_first(&self, places: Places) -> impl Iterator<Item = usize> + use<> {
         self.zones.nearest_first(places)
     }
@@ -76,7 +74,7 @@ impl ReplicaSet {
         self.track_puts(quorum.w, quorum.write_quorum(), quorum.pw)
     }
 
-    /// Counts the replicas that hold what a read shows.
+    /// Counts the replicas that hold a read's merged record.
     pub(super) fn track_repair(&self, quorum: &Quorum) -> Tracker {
         let kind = quorum.of_repairs();
         match kind {
@@ -103,12 +101,11 @@ impl ReplicaSet {
         self.owners.contains(place)
     }
 
-    /// The node in a place.
     pub(super) fn node(&self, place: usize) -> NodeId {
         self.nodes[place]
     }
 
-    /// The place of a node; nothing if it is too far behind to be a fallback.
+    /// The place of a node; `None` if it is too far down the preference list to be a fallback.
     pub(super) fn place(&self, node: NodeId) -> Option<usize> {
         let nodes = self.nodes.iter().take(usize::from(PLACES_MAX));
         nodes.into_iter().position(|seat| *seat == node)
@@ -142,7 +139,6 @@ impl ReplicaSet {
         }
     }
 
-    /// Counts an acknowledgement.
     pub(super) fn acknowledge(&self, place: usize, tracker: &mut Tracker) {
         match self.owner_behind(place) {
             Some(owner) => tracker.acknowledge_by_fallback(owner),
@@ -150,7 +146,6 @@ impl ReplicaSet {
         }
     }
 
-    /// Counts a failure.
     pub(super) fn fail(&self, place: usize, tracker: &mut Tracker) {
         match self.owner_behind(place) {
             Some(owner) => tracker.fail_fallback(owner),
@@ -158,7 +153,7 @@ impl ReplicaSet {
         }
     }
 
-    /// Counts a copy no more that was acknowledged and is lost.
+    /// Withdraws the acknowledgement of a replica that has since lost its copy.
     pub(super) fn lose(&self, place: usize, tracker: &mut Tracker) {
         match self.owner_behind(place) {
             Some(owner) => tracker.lose_fallback(owner),
@@ -184,7 +179,7 @@ impl ReplicaSet {
         places
     }
 
-    /// The places of the first n fallbacks: those that stand in as long as they are up.
+    /// The places of the first n fallbacks, which are the ones used while they are up.
     pub(super) fn first_fallbacks(&self) -> Places {
         let all = u8::try_from(self.nodes.len()).unwrap_or(u8::MAX);
         let with_owners = 2 * self.owners.len();

@@ -11,11 +11,8 @@ use crate::time::Moment;
 /// A request for one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KeyRequest {
-    /// Read it.
     Get(Get),
-    /// Write it.
     Put(Put),
-    /// Delete from it.
     Delete(Delete),
 }
 
@@ -35,13 +32,11 @@ pub struct ClientRequest<C> {
 /// An encoded request, for forwarding.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EncodedRequest {
-    /// The kind of the frame.
     pub kind: Kind,
     pub body: Bytes,
 }
 
 impl<C> ClientRequest<C> {
-    /// The kind of the message that brought it.
     pub(super) fn kind(&self) -> Kind {
         match self.forwarded_by {
             Some(_) => Forward::KIND,
@@ -51,7 +46,6 @@ impl<C> ClientRequest<C> {
 }
 
 impl KeyRequest {
-    /// Decodes a client's request.
     pub fn decode(kind: Kind, body: &[u8]) -> Result<Self, RequestError> {
         let key_request = match kind {
             Get::KIND => decode(kind, body).map(Self::Get),
@@ -73,7 +67,6 @@ impl KeyRequest {
         }
     }
 
-    /// The kind of its frame.
     fn kind(&self) -> Kind {
         match self {
             Self::Get(_) => Get::KIND,
@@ -119,7 +112,6 @@ impl KeyRequest {
         context_and_value + self.key().len()
     }
 
-    /// Whether the request holds nothing.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }

@@ -1,8 +1,8 @@
-//! Operations by ids that never come back (REPLICATION.md, section 3, 7).
+//! A slab of operations, with ids that are never reused (REPLICATION.md, section 3, 7).
 
 use crate::node::{OperationId, ShardId};
 
-/// A slab whose slots count how often they were used.
+/// Each slot has a generation, which counts its uses.
 #[derive(Debug)]
 pub(super) struct Slab<T> {
     shard: ShardId,
@@ -18,7 +18,7 @@ struct Slot<T> {
 }
 
 impl<T> Slab<T> {
-    /// An empty slab; the start number is one that no slab of the process had before.
+    /// The start number must be unique among the slabs of this process.
     pub(super) fn new(shard: ShardId, start: u32) -> Self {
         Self {
             shard,
@@ -32,7 +32,7 @@ impl<T> Slab<T> {
         self.slots.len() - self.free.len()
     }
 
-    /// Adds an operation, which is made with its id.
+    /// Adds the operation that `make` builds from the new id.
     pub(super) fn insert_with(&mut self, make: impl FnOnce(OperationId) -> T) -> OperationId {
         let slot = self.free.pop().unwrap_or_else(|| {
             self.slots.push(Slot {
@@ -63,7 +63,7 @@ impl<T> Slab<T> {
         }
     }
 
-    /// Takes an operation out. A slot whose generations are used up is never used again.
+    /// Removes an operation. A slot whose generations are exhausted is never used again.
     pub(super) fn remove(&mut self, id: OperationId) -> Option<T> {
         self.get_mut(id)?;
         let slot = &mut self.slots[id.slot as usize];
@@ -79,7 +79,7 @@ impl<T> Slab<T> {
         self.slots.iter().filter_map(|slot| slot.operation.as_ref())
     }
 
-    /// The ids of the operations that a test picks, without a list of the others.
+    /// The ids of the operations that match `pick`, without collecting all ids first.
     pub(super) fn ids_where(&self, pick: impl Fn(&T) -> bool) -> Vec<OperationId> {
         let slots = self.slots.iter().enumerate();
         let picked = slots.filter(|(_, slot)| slot.operation.as_ref().is_some_and(&pick));

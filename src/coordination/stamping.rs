@@ -1,4 +1,4 @@
-//! The stamp of a write, as its client has issued it (decision 72).
+//! Validation of the stamp that a client has issued for a write (decision 72).
 
 use super::machine::Coordinator;
 use crate::failpoints::{self, PlantedBug};
@@ -8,7 +8,7 @@ use crate::time::{Moment, WallTime};
 use crate::version::Stamp;
 
 impl<C> Coordinator<C> {
-    /// Refuses a write whose stamp is stale or from the future, and holds a stamp back while the local clock is unverified.
+    /// Refuses a write whose stamp is stale or in the future, and caps the stamp while the local clock is unverified.
     pub(super) fn stamp(&self, write: &mut ClientWrite, now: Moment) -> Result<(), RequestError> {
         let Some(clocks) = Option::as_ref(&self.clocks) else {
             return Ok(());

@@ -1,4 +1,4 @@
-//! One step of an operation: its common state, and what the coordinator lends it meanwhile.
+//! One step of an operation: its common state, and the coordinator state that it borrows.
 
 use std::time::Duration;
 
@@ -27,15 +27,14 @@ use crate::store::Durability;
 use crate::time::Moment;
 use crate::version::{Context, ContextSecret};
 
-/// What reads, writes, forwards and repairs have in common.
+/// State common to reads, writes, forwards and repairs.
 #[derive(Debug)]
 pub(super) struct Common<C> {
-    /// The reply handle; nothing once the client has its reply.
+    /// The reply handle; `None` once the client has its reply.
     pub(super) client: Option<C>,
     /// The kind of the message that brought the request.
     pub(super) kind: Kind,
     pub(super) target: Target,
-    /// Who replies for each place.
     pub(super) replica_set: ReplicaSet,
     /// The layout's view when the operation began: replies under a newer one don't count.
     pub(super) view: View,
@@ -43,7 +42,7 @@ pub(super) struct Common<C> {
     pub(super) started: Moment,
     pub(super) deadline: Moment,
     pub(super) explain: Option<Box<Explain>>,
-    /// Whether the quorum can't be met without silent peers: then they get requests, too.
+    /// Whether the quorum can't be met without silent peers. If so, they get requests too.
     pub(super) needs_silent: bool,
     /// Bytes that count against the coordinator's limit.
     pub(super) held: usize,
@@ -55,17 +54,17 @@ pub(super) struct Common<C> {
     pub(super) put_bytes: usize,
     /// Owners whose record is corrupt.
     pub(super) corrupt: Places,
-    /// Replicas that have failed for another reason than overload.
+    /// Replicas that have failed for a reason other than overload.
     pub(super) away: Places,
     /// Replicas that were not asked because they are silent.
     pub(super) passed_over: Places,
     /// Owners that have missed the write.
     pub(super) missed: Places,
-    /// The write that this read was for.
+    /// The blind put that follows this read.
     pub(super) next: Option<Box<NextWrite<C>>>,
 }
 
-/// An operation while it takes one input.
+/// An operation while it handles one input.
 pub(super) struct Step<'a, C> {
     pub(super) common: &'a mut Common<C>,
     pub(super) id: OperationId,
@@ -80,7 +79,6 @@ pub(super) struct Step<'a, C> {
 }
 
 impl<C> Common<C> {
-    /// An operation of which nothing is in flight.
     pub(super) fn new(
         client: C,
         kind: Kind,
@@ -116,7 +114,7 @@ impl<C> Common<C> {
         self.client.is_none()
     }
 
-    /// The time since its start.
+    /// The time since the operation started.
     pub(super) fn waits_since(&self, now: Moment) -> Duration {
         now.since(self.started)
     }
@@ -126,8 +124,7 @@ impl<C> Common<C> {
         self.is_answered() && self.puts.is_empty() && self.gets.is_empty()
     }
 
-    /// What acknowledgements wait for: the bucket's durability, or more if the request asks for synced
-    /// copies.
+    /// The durability of acknowledgements: the bucket's, or higher if the request asks for synced copies.
     fn durability(&self) -> Durability {
         match self.target.bucket.durability {
             BucketDurability::Synced => Durability::Synced,
@@ -147,9 +144,9 @@ impl<C> Common<C> {
         }
     }
 
-    /// The reply of a replica with this view, as a failure if it does not count: the new owners may have copied the
-    /// replica's records before the write, or it may have missed a write that they have. A failure keeps its cause: a
-    /// corrupt copy is repaired under any view.
+    /// Turns a replica's reply into a failure if its view does not count: the replica's records may have been
+    /// transferred to the new owners before the write, or the replica may have missed a write that they have. A failure
+    /// keeps its cause: a corrupt record is repaired under any view.
     pub(super) fn counted(&self, reply: ReplicaReply, view: View) -> ReplicaReply {
         let late = ReplicaError::NotOwner;
         if failpoints::is_planted(PlantedBug::CountTheLate) {
@@ -169,12 +166,12 @@ impl<C> Common<C> {
         }
     }
 
-    /// Whether later reads have to find what this one shows. Its replies then count like acknowledgements of a write.
+    /// Whether later reads must see this read's result. If so, its replies count like write acknowledgements.
     pub(super) fn is_monotonic(&self) -> bool {
         self.quorum.reads_meet(self.target.bucket.n)
     }
 
-    /// Whether a read may show a first attempt and not its acknowledged retry: then only the id links the two.
+    /// Whether a read may see a first attempt but not its acknowledged retry. Only the request id links the two.
     pub(super) fn may_miss_a_retry(&self) -> bool {
         let bucket = &self.target.bucket;
         let is_minority = self.quorum.read_quorum() <= bucket.n / 2;
@@ -214,12 +211,11 @@ impl<C> Step<'_, C> {
         self.common.replica_set.stands_in_for(local)
     }
 
-    /// Sends a record to an owner, or says why not.
     pub(super) fn send_put(&mut self, place: usize, record: &Bytes) -> Result<(), ReplicaError> {
         self.send_record(place, record, false)
     }
 
-    /// Sends a record that may replace a corrupt one, or says why not.
+    /// Sends a record that may replace a corrupt one.
     pub(super) fn send_repair(&mut self, place: usize, record: &Bytes) -> Result<(), ReplicaError> {
         self.send_record(place, record, true)
     }
@@ -231,7 +227,7 @@ impl<C> Step<'_, C> {
         repair: bool,
     ) -> Result<(), ReplicaError> {
         if self.common.puts.contains(place) {
-            // Its credits could be given back only once.
+            // One put per place at a time: credits are released only once per place.
             return Err(ReplicaError::CreditsSpent);
         }
         let record = record.clone();
@@ -259,7 +255,6 @@ impl<C> Step<'_, C> {
         Ok(())
     }
 
-    /// Asks an owner for its record, or says why not.
     pub(super) fn send_get(
         &mut self,
         place: usize,
@@ -285,7 +280,7 @@ impl<C> Step<'_, C> {
         Ok(())
     }
 
-    /// Sends a read to this shard's own replica, which has that place.
+    /// Sends a read to this shard's own replica, which is at `place`.
     pub(super) fn read_locally(&mut self, place: usize, read: Action) {
         self.common.gets.insert(place);
         self.execute(read);
@@ -305,8 +300,8 @@ impl<C> Step<'_, C> {
         taken.map_err(refusal)
     }
 
-    /// The owners that were passed over as silent, once the others are too few: they may reply in time, and
-    /// get requests from now on.
+    /// Enables requests to the owners that were skipped as silent, and returns them. Used once the other owners are too
+    /// few: a silent owner may still reply in time.
     pub(super) fn turn_to_silent(&mut self) -> Places {
         self.common.needs_silent = true;
         let silent = std::mem::take(&mut self.common.passed_over);
@@ -377,8 +372,7 @@ impl<C> Step<'_, C> {
         self.reply(Err(error));
     }
 
-    /// Adds a line to the account of the operation, if the client asked for one. Only then the line is
-    /// made.
+    /// Adds a line to the `explain` log. `line` is called only if the client asked for that log.
     pub(super) fn note(&mut self, place: usize, line: impl FnOnce() -> ExplainStep) {
         let node = self.common.replica_set.node(place);
         let after = self.now.since(self.common.started);
@@ -393,7 +387,6 @@ impl<C> Step<'_, C> {
         context.seal(self.secret, target.bucket.id, &target.key)
     }
 
-    /// Notes a failure of a replica.
     pub(super) fn note_failure(&mut self, place: usize, error: &ReplicaError) {
         if needs_a_hint(error) {
             self.common.away.insert(place);

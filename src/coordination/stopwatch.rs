@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::quorum::Places;
 use crate::time::Moment;
 
-/// Measures the owners that are asked together at first. Those asked later have no time of their own.
+/// Times the owners of a read's first fan-out. Owners that are asked later are not timed.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Stopwatch {
     started: Moment,

@@ -15,9 +15,9 @@ use crate::version::{Context, Stamp};
 #[derive(Debug)]
 pub(super) struct Write {
     tracker: Tracker,
-    /// The sealed context of the reply; nothing until the local replica has minted.
+    /// The sealed context of the reply; `None` until the local replica has minted the dot.
     context: Option<Bytes>,
-    /// The record, for replicas that get it later; nothing until the local replica has minted.
+    /// The record, for replicas that get it later; `None` until the local replica has minted the dot.
     record: Option<Bytes>,
     delete: bool,
     rank: Rank,
@@ -101,8 +101,8 @@ impl Write {
         sent.is_ok()
     }
 
-    /// Counts a failed replica. If an owner is behind now, the next fallback stands in for it, or it gets
-    /// a hint here.
+    /// Counts a failed replica. If an owner has missed the write, the next fallback stands in for it, or this node
+    /// stores a hint.
     fn failed<C>(&mut self, place: usize, error: &ReplicaError, step: &mut Step<'_, C>) {
         step.note_failure(place, error);
         step.common.replica_set.fail(place, &mut self.tracker);
@@ -132,7 +132,7 @@ impl Write {
         sent
     }
 
-    /// Sends the record to the owners that were passed over as silent. Returns false if there are none.
+    /// Sends the record to the owners that were skipped as silent. Returns false if there are none.
     fn send_to_silent<C>(&mut self, step: &mut Step<'_, C>) -> bool {
         let Some(record) = self.record.clone() else {
             return false;
@@ -140,7 +140,7 @@ impl Write {
         let silent = step.turn_to_silent();
         for place in silent.iter() {
             self.tracker.retry(place);
-            // It keeps its hint if the record can't be sent now either.
+            // The owner keeps its hint if this send fails too.
             if self.send(place, &record, step) {
                 step.common.missed.remove(place);
             }
@@ -168,7 +168,7 @@ impl Write {
                     .acknowledge(place, &mut self.tracker);
                 step.note(place, || ExplainStep::Stored);
             }
-            // The local replica did not even queue it, and no other owner was asked.
+            // The local replica did not queue the write, and no other owner was asked.
             Err(error) if self.context.is_none() => {
                 step.note_failure(place, &error);
                 return step.reply(Err(not_started(error, step)));
@@ -178,9 +178,9 @@ impl Write {
         self.settle(step);
     }
 
-    /// Takes the loss of the local copy. What repairs it may have been read before any other owner had this write.
+    /// Handles the loss of the local copy. Its repair may have read the other owners before they had this write.
     pub(super) fn on_lost<C>(&mut self, step: &mut Step<'_, C>) {
-        // One in flight gets its own reply.
+        // A local put that is still in flight gets its own reply.
         let local = step
             .local_place()
             .filter(|local| !step.common.puts.contains(*local));
@@ -224,7 +224,7 @@ impl Write {
     }
 }
 
-/// The error with the write's context, raised to the stamp that has won.
+/// The `Outranked` error, with the write's context raised to the winning stamp.
 fn outranked<C>(sealed: &[u8], stamp: Stamp, now: WallTime, step: &Step<'_, C>) -> RequestError {
     let target = &step.common.target;
     match Context::open(sealed, step.secret, target.bucket.id, &target.key) {

@@ -49,13 +49,13 @@ impl Accepted {
     }
 }
 
-/// A notice for an observer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Notice {
-    /// A record was accepted.
     Accepted(Accepted),
-    /// Records were accepted here but dropped from the feed.
-    FellBehind { lost: u64 },
+    /// Records were accepted by this node but dropped from the feed.
+    FellBehind {
+        lost: u64,
+    },
     /// The node, one of its replicas or the observer restarted: any number of earlier records may be
     /// missing.
     Restarted,

@@ -11,7 +11,7 @@ pub enum Reach {
     Nodes,
     /// Clients, and this node.
     Clients,
-    /// All of them.
+    /// Nodes and clients.
     Everyone,
 }
 
@@ -108,7 +108,6 @@ pub enum KindError {
         kind: u16,
         first: &'static str,
         first_extension: &'static str,
-        /// The second message.
         second: &'static str,
         second_extension: &'static str,
     },

@@ -42,7 +42,7 @@ pub enum NameError {
         "invalid extension name {name:?}: use 1 to {EXTENSION_NAME_LEN_MAX} of a to z, 0 to 9 and single _, starting with a letter"
     )]
     NotPlain { name: String },
-    /// Two extensions have it.
+    /// Two extensions have the same name.
     #[error("two extensions have the name {name:?}")]
     Repeated { name: String },
 }

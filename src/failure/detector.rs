@@ -10,7 +10,7 @@ use super::{Latencies, PeerState};
 use crate::node::NodeId;
 use crate::time::Moment;
 
-/// The phi from which heartbeats count as stopped: one in ten thousand such silences is an error.
+/// The phi at which heartbeats count as stopped: a false positive rate of one in ten thousand.
 const PHI_STOPPED: f64 = 4.0;
 
 /// The time between two comparisons of latencies.
@@ -22,12 +22,12 @@ pub struct DetectorOptions {
     /// The time without a reply to replica requests after which a peer is down. Half of it is enough if
     /// its heartbeats have stopped.
     pub silent_after: Duration,
-    /// The time without a reply to forwarded requests after which others get them. It proves no outage:
-    /// the peer may wait for its own peers.
+    /// The time without a reply to forwarded requests after which other peers get them. This does not prove an outage:
+    /// the peer may be waiting for its own peers.
     pub forwards_late_after: Duration,
 }
 
-/// The class of a request. Replies to one say nothing about the other.
+/// The class of a request. Replies in one class say nothing about the other class.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Class {
     /// A read or write of one replica.
@@ -41,11 +41,11 @@ pub enum Class {
 pub enum Away {
     /// Its link is down: nothing can be sent to it.
     Unlinked,
-    /// Its link is up, and it does not reply: requests that can't do without it may be sent.
+    /// Its link is up, but it does not reply. Requests that need it for their quorum may still be sent.
     Silent,
 }
 
-/// The peers of one coordinator, by what it has observed of them.
+/// The state of each peer, from one coordinator's own observations.
 #[derive(Debug)]
 pub struct Detector {
     options: DetectorOptions,
@@ -58,7 +58,6 @@ pub struct Detector {
 }
 
 impl Detector {
-    /// A detector that knows no peers.
     pub fn new(options: DetectorOptions) -> Self {
         Self {
             options,
@@ -69,7 +68,7 @@ impl Detector {
         }
     }
 
-    /// Notes that the link to a peer is up. That counts from the last tick.
+    /// Notes that the link to a peer is up, as of the last tick.
     pub fn link_up(&mut self, node: NodeId) {
         let now = self.ticked;
         let peer = self.peers.entry(node).or_insert_with(|| Peer::new(now));
@@ -77,14 +76,12 @@ impl Detector {
         peer.recover(now);
     }
 
-    /// Notes that the link to a peer is down.
     pub fn link_down(&mut self, node: NodeId, now: Moment) {
         if let Some(peer) = self.peers.get_mut(&node) {
             peer.unlink(now);
         }
     }
 
-    /// Notes that a request was sent.
     pub fn sent(&mut self, node: NodeId, class: Class, now: Moment) {
         if let Some(peer) = self.peers.get_mut(&node) {
             let since = match class {
@@ -120,21 +117,21 @@ impl Detector {
         }
     }
 
-    /// Notes that a read did not wait for a peer any longer: further reads ask others first.
+    /// Notes that a read stopped waiting for a peer: further reads ask other peers first.
     pub fn read_is_late(&mut self, node: NodeId, now: Moment) {
         if let Some(peer) = self.peers.get_mut(&node) {
             peer.be_late(now);
         }
     }
 
-    /// Judges silence and latency. To be called every few milliseconds, with the phi of heartbeats.
+    /// Evaluates silence and latency. Call it every few milliseconds, with the phi of each peer's heartbeats.
     pub fn tick(&mut self, now: Moment, phi: impl Fn(NodeId) -> f64) {
         self.notice_a_pause(now);
         let silent_after = self.options.silent_after;
         for (node, peer) in &mut self.peers {
             let waited = peer.silence(now);
             if waited >= silent_after / 2 && peer.health.state != PeerState::Down {
-                // It is infinite where none was ever heard, which says nothing.
+                // Phi is infinite if no heartbeat was ever received, which is no evidence of an outage.
                 let phi = phi(*node);
                 let unheard = phi >= PHI_STOPPED && phi.is_finite();
                 if unheard || waited >= silent_after {
@@ -173,21 +170,20 @@ impl Detector {
         peer.map_or(PeerState::Down, |peer| peer.health.state)
     }
 
-    /// Whether a request may go to a silent peer as a probe. If so, the next one has to wait for longer.
+    /// Whether a request may go to a silent peer as a probe. If so, the wait for the next probe grows.
     pub fn take_probe(&mut self, node: NodeId, now: Moment) -> bool {
         let peer = self.peers.get_mut(&node);
         peer.is_some_and(|peer| peer.take_probe(now))
     }
 
-    /// Whether a read asks a peer before those that are slow. Of a slow one that is true for one read now
-    /// and then.
+    /// Whether reads ask this peer before slow peers. For a slow peer, this is true for an occasional read.
     pub fn is_preferred(&mut self, node: NodeId, now: Moment) -> bool {
         let peer = self.peers.get_mut(&node);
         peer.is_some_and(|peer| peer.is_preferred(now))
     }
 
-    /// The place of a peer among those that can coordinate a request, the lowest first: by state, and then
-    /// by latency, where only a factor of two counts.
+    /// The rank of a peer as a coordinator for forwarded requests, lowest first: by state, and then by latency in
+    /// powers of two.
     pub fn rank(&self, node: NodeId, now: Moment) -> (PeerState, u32) {
         let Some(peer) = self.peers.get(&node) else {
             return (PeerState::Down, 0);
@@ -202,7 +198,7 @@ impl Detector {
         (state, peer.latency.magnitude(now))
     }
 
-    /// Counts the silence of all peers from now on if this node was paused: it has not read their replies.
+    /// Restarts the silence timers of all peers if this node was paused: it has not read their replies.
     fn notice_a_pause(&mut self, now: Moment) {
         if self.is_paused(now) {
             self.woke = now;
@@ -211,12 +207,12 @@ impl Detector {
         self.ticked = self.ticked.max(now);
     }
 
-    /// Whether the last tick is so long ago that this node has stood still.
+    /// Whether the last tick is so old that this node must have been paused.
     fn is_paused(&self, now: Moment) -> bool {
         now.since(self.ticked) >= self.options.silent_after / 2
     }
 
-    /// Whether a latency is that of the peer, and not of a pause of this node.
+    /// Whether a latency is due to the peer, and not to a pause of this node.
     fn was_awake_for(&self, latency: Duration, now: Moment) -> bool {
         now.since(self.woke) >= latency && !self.is_paused(now)
     }

@@ -1,4 +1,4 @@
-//! Failure detection: which peers one coordinator asks, judged by itself alone (Dynamo, section 4.8.3).
+//! Failure detection: each coordinator decides locally which peers to ask (Dynamo, section 4.8.3).
 //!
 //! ```text
 //!   link up or down, replies and their latency ─► peer ─► Up ◄──► Slow ◄── Down
@@ -9,18 +9,18 @@
 //! | state | reads and forwarded requests | writes |
 //! |---|---|---|
 //! | up | yes | yes |
-//! | slow | after those that are up, and one read now and then | yes |
+//! | slow | after peers that are up, and an occasional read | yes |
 //! | down | probes with back-off | the same probes |
 //!
-//! A request that nobody else can answer goes to peers that are down, too, as long as their link is up: an
-//! error of the detector costs time, and never an answer.
+//! A request that no other peer can answer is also sent to peers that are down, as long as their link is up: a false
+//! positive of the detector adds latency, but never fails a request.
 //!
-//! Only requests without a reply, or the end of a link, prove an outage. Heartbeats that have stopped make
-//! the detector less patient, and never suffice alone. A peer is slow in comparison with the others. One
-//! that was down several times lately is slow for a while before it is up.
+//! Only unanswered requests or a closed link prove an outage. Stopped heartbeats shorten the detector's timeout, but
+//! never suffice alone. A peer is slow relative to the other peers. A flapping peer counts as slow for a while before
+//! it counts as up.
 //!
-//! Silence is judged in [`Detector::tick`] alone, which notices pauses of this node: its peers are not to
-//! blame for replies that it has not read.
+//! Silence is evaluated only in [`Detector::tick`], which detects pauses of this node: replies that this node has not
+//! read must not count against its peers.
 
 mod detector;
 mod outages;

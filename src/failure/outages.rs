@@ -1,23 +1,22 @@
-//! The outages of a peer: who has many lately has to stay up for longer before it counts as up.
+//! Flap damping: a peer with several recent outages must stay up longer before it counts as up.
 
 use std::time::Duration;
 
 use crate::time::Moment;
 
-/// The time in which one outage is forgiven.
+/// One outage expires per this interval.
 const FORGIVEN_AFTER: Duration = Duration::from_secs(60);
 
 /// How long a peer has to stay up after its second outage; the time doubles with each further one.
 const WAIT_MIN: Duration = Duration::from_secs(1);
 
-/// Doublings of that time: it ends at 32 seconds.
+/// The most doublings of that time, which caps it at 32 seconds.
 const DOUBLINGS_MAX: u32 = 5;
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Outages {
-    /// All outages.
     pub(super) total: u32,
-    /// Those that are not forgiven.
+    /// Outages that have not expired.
     recent: u32,
     last: Moment,
 }
@@ -27,7 +26,7 @@ impl Outages {
         let forgiven = now.since(self.last).as_secs() / FORGIVEN_AFTER.as_secs();
         let forgiven = u32::try_from(forgiven).unwrap_or(u32::MAX);
         let recent = self.recent.saturating_sub(forgiven) + 1;
-        // More would only take longer to be forgiven.
+        // A higher count would only take longer to expire.
         self.recent = recent.min(DOUBLINGS_MAX + 2);
         self.total = self.total.saturating_add(1);
         self.last = now;

@@ -15,13 +15,13 @@ pub struct Overview {
 #[derive(Debug, Default)]
 struct Peer {
     shards: BTreeMap<ShardId, Health>,
-    /// The state that the log has.
+    /// The last logged state.
     logged: PeerState,
 }
 
 impl Overview {
-    /// Takes the state that one shard reports. Returns what to log: a change of the worst state of all
-    /// shards. A peer that goes up and down has two lines, one for its outage and one when it has settled.
+    /// Records the state that one shard reports. Returns the change to log, if the worst state over all shards has
+    /// changed. A flapping peer logs two lines: one for its outage, and one when it is stable again.
     pub fn take(&mut self, shard: ShardId, node: NodeId, health: Health) -> Option<Health> {
         let peer = self.peers.entry(node).or_default();
         peer.shards.insert(shard, health);
@@ -34,14 +34,14 @@ impl Overview {
         Some(worst)
     }
 
-    /// The worst state of a peer; nothing if its link was never up.
+    /// The worst state of a peer; `None` if its link was never up.
     pub fn of(&self, node: NodeId) -> Option<Health> {
         self.peers.get(&node)?.worst()
     }
 }
 
 impl Peer {
-    /// The worst state, since it began in the first shard; with the most outages that a shard has seen.
+    /// The worst state over all shards, with its earliest start and the highest outage count.
     fn worst(&self) -> Option<Health> {
         let shards = self.shards.values();
         let outages = shards.clone().map(|health| health.outages).max()?;

@@ -1,4 +1,4 @@
-//! One peer: what was observed of it, and its state.
+//! One peer: its observations and its state.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::time::Moment;
 /// The time between two reads of a peer that is slow.
 const READ_EVERY: Duration = Duration::from_millis(500);
 
-/// The shortest time for which a peer is slow, so that one at the bound does not change all the time.
+/// The shortest time that a peer counts as slow, so that a peer at the threshold does not flap.
 const SLOW_MIN: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
@@ -27,7 +27,7 @@ pub(super) struct Peer {
     /// The same for forwarded requests.
     pub(super) forward_since: Option<Moment>,
     pub(super) latency: Latency,
-    /// Whether the last read did not wait for it.
+    /// Whether the last read stopped waiting for the peer.
     late: bool,
     /// The time of the next read, if it is late or slow.
     reads_again_at: Moment,
@@ -69,7 +69,7 @@ impl Peer {
         }
     }
 
-    /// Begins an outage, or learns more of the present one.
+    /// Begins an outage, or updates the cause of the current one.
     pub(super) fn fail(&mut self, cause: Cause, now: Moment) {
         if self.health.state != PeerState::Down {
             self.outages.count(now);
@@ -80,7 +80,7 @@ impl Peer {
         self.changed = true;
     }
 
-    /// Ends with the link: what was in flight gets no reply, and the next process may be faster.
+    /// Resets the peer when its link closes: requests in flight get no reply, and its next process may be faster.
     pub(super) fn unlink(&mut self, now: Moment) {
         self.linked = false;
         self.replica_since = None;
@@ -90,7 +90,7 @@ impl Peer {
         self.fail(Cause::LinkDown, now);
     }
 
-    /// Takes a reply to a replica request, with others still in flight or without.
+    /// Handles a reply to a replica request. `waiting` tells whether more requests are in flight.
     pub(super) fn replied(&mut self, waiting: bool, now: Moment) {
         if self.linked {
             self.replica_since = waiting.then_some(now);
@@ -109,13 +109,13 @@ impl Peer {
         self.linked && !failpoints::is_planted(PlantedBug::NeverForgive) && self.probes.take(now)
     }
 
-    /// Counts its silence from now on.
+    /// Restarts its silence timer.
     pub(super) fn forgive(&mut self, now: Moment) {
         let since = [&mut self.replica_since, &mut self.forward_since];
         since.into_iter().flatten().for_each(|since| *since = now);
     }
 
-    /// Ends the time for which it had to stay up.
+    /// Ends flap damping once the peer has stayed up long enough.
     pub(super) fn settle(&mut self, now: Moment) {
         if let Cause::Unsettled { wait } = self.health.cause
             && now.since(self.health.since) >= wait
@@ -142,25 +142,25 @@ impl Peer {
         }
     }
 
-    /// Takes the latency of a read.
+    /// Records the latency of a read.
     pub(super) fn observe(&mut self, latency: Duration, now: Moment) {
         let rare = self.health.state != PeerState::Up;
         self.latency.observe(latency, rare, now);
     }
 
-    /// Notes that a read did not wait for it any longer.
+    /// Notes that a read stopped waiting for the peer.
     pub(super) fn be_late(&mut self, now: Moment) {
         self.late = true;
         self.reads_again_at = now.after(READ_EVERY);
     }
 
-    /// Notes that it has replied to a read that still waited for it.
+    /// Notes that the peer has replied while the read was still waiting.
     pub(super) fn be_in_time(&mut self) {
         self.late = false;
     }
 
-    /// Whether a read asks it before others. Of a late or slow one that is true now and then, and its reply
-    /// tells whether it still is.
+    /// Whether reads ask this peer first. A late or slow peer is preferred occasionally, and its reply shows whether it
+    /// has recovered.
     pub(super) fn is_preferred(&mut self, now: Moment) -> bool {
         match self.health.state {
             PeerState::Up if !self.late => true,

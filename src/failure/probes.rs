@@ -22,7 +22,7 @@ impl Probes {
         }
     }
 
-    /// Whether a request may go to the peer as a probe. If so, the next one has to wait twice as long.
+    /// Whether a request may go to the peer as a probe. If so, the wait for the next probe doubles.
     pub(super) fn take(&mut self, now: Moment) -> bool {
         let is_due = self.next <= now;
         if is_due {

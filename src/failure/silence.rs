@@ -13,7 +13,7 @@ const LOOKS: u32 = 4;
 /// The check that probes the peer, which has half of the timeout to reply.
 const PROBE_AT: u32 = LOOKS / 2;
 
-/// The check that probes an idle link: after two minutes by default, before firewalls forget a connection.
+/// The check that probes an idle link: after two minutes by default, before firewalls drop the connection.
 const IDLE_PROBE_AT: u32 = 24 * LOOKS;
 
 /// The silence of a peer.
@@ -21,7 +21,7 @@ const IDLE_PROBE_AT: u32 = 24 * LOOKS;
 pub struct Silence {
     /// Checks while requests are outstanding.
     looks: u32,
-    /// Checks while none are.
+    /// Checks while no request is outstanding.
     idle_looks: u32,
 }
 

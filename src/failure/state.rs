@@ -24,10 +24,10 @@ pub enum Cause {
     Slower {
         /// The latency of its reads.
         latency: Duration,
-        /// The latency of the others.
+        /// The latency of the other peers.
         others: Duration,
     },
-    /// It was down several times lately, and has to stay up for a while.
+    /// It is flapping, and must stay up for a while.
     Unsettled {
         /// The time for which it has to stay up.
         wait: Duration,
@@ -77,10 +77,7 @@ impl fmt::Display for Cause {
             }
             Self::Unsettled { wait } => {
                 let wait = wait.as_secs();
-                write!(
-                    f,
-                    "it was down several times lately, and has to stay up for {wait} s"
-                )
+                write!(f, "it is flapping, and must stay up for {wait} s")
             }
         }
     }

@@ -1,12 +1,12 @@
-//! A clock on disk.
+//! The stored form of the slice clocks.
 //!
 //! ```text
-//!   clock/s | partition u16 | n u8                     what a slice has joined        big-endian
+//!   clock/s | partition u16 | n u8                     the joined peer clocks         big-endian
 //!   clock/o | shard u16 | shards u16 | origin u64      the own dots of an origin: counter u64
 //! ```
 //!
-//! They are in the family of node metadata: a store that can't read it does not open. A clock that was lost
-//! alone would not show which slices have lost a record.
+//! The clocks are in the family of node metadata, and a store that can't read this family does not open: a lost clock
+//! entry would otherwise hide which slices have lost a record.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -19,12 +19,12 @@ const SLICE: &[u8] = b"clock/s";
 const OWN: &[u8] = b"clock/o";
 const LEN_MAX: usize = 19;
 
-/// Names a stored part of a clock.
+/// The key of a stored part of a clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClockKey {
-    /// What was joined to the clock of a slice.
+    /// The peer clocks that were joined to the clock of a slice.
     Slice(SliceId),
-    /// The own dots of an origin that a shard has drawn, one of so many.
+    /// The dots that a shard has minted from an origin. The `u16` is the number of shards at that time.
     Own(ShardId, u16, Origin),
 }
 

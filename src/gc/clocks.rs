@@ -3,11 +3,11 @@
 //! ```text
 //!   a write is stored       ─► own: counts for every slice of the shard, one entry a batch
 //!   an exchange is complete ─► joined: one slice, the clock that the peer had at its start
-//!   a record is lost        ─► the slice begins again
+//!   a record is lost        ─► the clock of the slice is reset
 //! ```
 //!
-//! A clock is written behind the records that it speaks of, in the same log, and counts once that is synced. So
-//! a store that loses the end of its log loses the claims with the records.
+//! A clock is written after the records that it covers, in the same log, and counts once the log is synced. So a store
+//! that loses the end of its log loses the clock entries together with their records.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -29,9 +29,9 @@ use crate::version::{Dot, History, Origin};
 pub struct Clocks {
     shard: ShardId,
     shards: u16,
-    /// The last own dot of each origin that this shard has drawn: all before it are stored as well.
+    /// The last dot that this shard has minted from each origin: all earlier dots are stored as well.
     own: SliceClock,
-    /// The same from before the start, of all shards of the node.
+    /// The last dots that any shard of the node had minted before this start.
     earlier: Vec<(ShardId, u16, Dot)>,
     /// The origins with a dot in any batch so far.
     origins: BTreeSet<Origin>,
@@ -40,11 +40,11 @@ pub struct Clocks {
     minted: Option<Dot>,
     /// Entries for the open batch.
     changed: BTreeMap<SliceId, Entry>,
-    /// The newest entries that were written and don't count yet.
+    /// The newest entries that are written, and don't count until they are synced.
     pending: BTreeMap<SliceId, Entry>,
-    /// What is written and not synced.
+    /// The changes that are written and not synced.
     written: ClockChange,
-    /// What every owner has processed, and no fallback has.
+    /// GC watermark per slice: every owner has processed these dots, and no fallback holds one.
     floor: Arc<SliceClocks>,
 }
 
@@ -52,11 +52,11 @@ pub struct Clocks {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Entry {
     joined: SliceClock,
-    /// The origins that the shard had drawn when a record was lost: their dots don't count.
+    /// The origins that the shard had drawn when a record was lost: their dots don't count for the slice.
     lost: BTreeSet<Origin>,
 }
 
-/// What batches add to the clocks.
+/// The changes that batches make to the clocks.
 #[derive(Debug, Default)]
 pub struct ClockChange {
     own: SliceClock,
@@ -79,7 +79,7 @@ impl Clocks {
         }
     }
 
-    /// Takes the entries of [`ClockKey::RANGE`].
+    /// Loads the entries of [`ClockKey::RANGE`].
     pub fn load(mut self, entries: &[(Bytes, Bytes)]) -> Result<Self, DecodeError> {
         for (key, value) in entries {
             match ClockKey::parse(key) {
@@ -109,12 +109,12 @@ impl Clocks {
         own.filter(move |dot| !lost.is_some_and(|lost| lost.contains(&dot.origin)))
     }
 
-    /// The clocks at and below which nothing has to be remembered.
+    /// The GC watermark: tombstones and dedup ids at or below it can be purged.
     pub fn floor_mut(&mut self) -> &mut Arc<SliceClocks> {
         &mut self.floor
     }
 
-    /// Whether a dot is at or below the floor of a slice.
+    /// Whether a dot is at or below the GC watermark of a slice.
     pub fn is_at_floor(&self, slice: SliceId, dot: Dot) -> bool {
         let floor = self.floor.get(&slice);
         floor.is_some_and(|floor| floor.covers(dot))
@@ -135,8 +135,7 @@ impl Clocks {
         clock
     }
 
-    /// Whether the clock of a slice has an entry for an origin that the history names, or gets one once what is written
-    /// is synced.
+    /// Whether the clock of a slice has an entry for an origin in the history, or gets one with the next sync.
     pub fn claims(&self, slice: SliceId, history: &History) -> bool {
         let newest = self.changed.get(&slice).or(self.pending.get(&slice));
         let newest = newest.or(self.slices.get(&slice));
@@ -170,7 +169,7 @@ impl Clocks {
         self.origins.insert(dot.origin);
     }
 
-    /// Joins the clock that a peer had, now that all its records of the slice are merged.
+    /// Joins a peer's clock, once all the peer's records of the slice are merged.
     pub fn join(&mut self, slice: SliceId, clock: &SliceClock) {
         if !self.of(slice).includes(clock) {
             let newest = self.pending.get(&slice).or(self.slices.get(&slice));
@@ -180,7 +179,7 @@ impl Clocks {
         }
     }
 
-    /// Notes that a record of the slice is lost, and with it any dot. `origin` is the shard's current one.
+    /// Notes that a record of the slice is lost, which may have held any dot. `origin` is the shard's current origin.
     pub fn lose(&mut self, slice: SliceId, origin: Origin) {
         self.origins.insert(origin);
         let entry = Entry {
@@ -192,12 +191,12 @@ impl Clocks {
         self.changed.insert(slice, entry);
     }
 
-    /// Whether a synced batch would add anything.
+    /// Whether a synced batch would advance any clock.
     pub fn are_behind(&self) -> bool {
         self.minted.is_some() || !self.changed.is_empty() || !self.written.is_empty()
     }
 
-    /// Adds what has changed to the batch of the records.
+    /// Adds the changed clock entries to the batch of the records.
     pub fn write(&mut self, batch: &mut Batch) -> ClockChange {
         let mut own = SliceClock::default();
         if let Some(dot) = self.minted.take() {
@@ -215,7 +214,7 @@ impl Clocks {
         ClockChange { own, slices }
     }
 
-    /// Takes the change of a committed batch. It counts once this or a later one is synced.
+    /// Takes the change of a committed batch. The change counts once this batch or a later one is synced.
     pub fn committed(&mut self, change: ClockChange, is_synced: bool) {
         self.written.own.join(&change.own);
         self.written.slices.extend(change.slices);
@@ -229,7 +228,7 @@ impl Clocks {
                 self.pending.remove(&slice);
             }
             let entry = self.slices.entry(slice).or_default();
-            // Else a record was lost after it was written.
+            // If they differ, a record was lost after this entry was written.
             if entry.lost == written.lost {
                 entry.joined.join(&written.joined);
             }

@@ -1,4 +1,4 @@
-//! The tombstone GC of one node: which exchanges count, when it starts over, and what a round yields.
+//! The tombstone GC of one node: which exchanges count, when GC starts over, and the result of a round.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,14 +12,14 @@ use crate::ring::Ring;
 use crate::time::Moment;
 use crate::version::Origin;
 
-/// Origins that records wait for, between two rounds. A later pass of the scrub finds the others again.
+/// The most awaited origins that are kept between two rounds. A later pass of the scrub finds the rest again.
 const AWAITED_ORIGINS_MAX: usize = 256;
 
 #[derive(Debug)]
 pub struct Collector {
     node: NodeId,
     grace: Duration,
-    /// The view and the peers for which the rounds hold.
+    /// The view and the peers for which the rounds are valid.
     following: Option<(View, Vec<NodeId>)>,
     pub rounds: GcRounds,
     closing: OriginClosing,
@@ -33,12 +33,12 @@ pub struct GcRound {
     pub watermark: SliceClocks,
     /// Clocks that cover all dots of the origins that are closed now.
     pub closed: SliceClocks,
-    /// The origins of this node's shards, for which `closed` holds.
+    /// The origins of this node's shards: `closed` is valid only while they stay the same.
     pub own_origins: Vec<Origin>,
 }
 
 impl Collector {
-    /// `grace` is the maximum age of a write.
+    /// `grace` is the maximum write age, our `gc_grace`.
     pub fn new(node: NodeId, grace: Duration) -> Self {
         Self {
             node,
@@ -50,8 +50,8 @@ impl Collector {
         }
     }
 
-    /// Starts over in each phase of a layout change, since other nodes may own the slices. Returns whether it has: the
-    /// watermark is void then.
+    /// Starts over in each phase of a layout change, since other nodes may own the slices. Returns true if GC has
+    /// started over: the watermark is then invalid.
     pub fn follow(&mut self, ring: &Ring, list: &MemberList) -> bool {
         let peers = ring.exchange_peers(self.node, list);
         let following = Some((ring.layout().view(), peers.clone()));
@@ -78,7 +78,7 @@ impl Collector {
         began: Moment,
         exchanged: Exchanged,
     ) -> Option<GcRound> {
-        // A peer under another layout does not know of which slices this node needs its records.
+        // A peer with another layout does not know which slices this node needs.
         if exchanged.view != ring.layout().view() {
             return None;
         }

@@ -1,7 +1,7 @@
 //! Tombstone GC by slice clocks (`docs/TOMBSTONE_GC.md`).
 //!
-//! A slice clock says which writes an owner has processed. The minimum over all owners becomes the GC watermark after a
-//! grace period, and tombstones at or below the watermark are purged.
+//! A slice clock says which writes an owner has processed. The minimum over all owners (the *floor*) becomes the GC
+//! watermark after a grace period, and tombstones at or below the watermark are purged.
 
 mod clock_key;
 mod clocks;

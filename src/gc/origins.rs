@@ -1,14 +1,14 @@
 //! When an origin is closed in a slice: all its dots count as processed (REPLICATION.md, section 5, rule c).
 //!
 //! ```text
-//!   a record waits for it         ─► 1: no shard draws from it
+//!   a record waits for the origin ─► 1: no shard mints dots from it
 //!                                 ─► 2: no fallback has a record
 //!                                 ─► 3: an exchange with each owner ─► closed
 //! ```
 //!
-//! A clock covers what an owner has coordinated. It says nothing of the writes of a fallback, nor of those that
-//! their coordinator has lost with its power. Each step is a whole round of [`GcRounds`](super::Forgetting), which
-//! begins with the life of a write: so no message from before one step is left in the next.
+//! A clock covers the writes that an owner has coordinated, but neither the writes of a fallback nor writes that their
+//! coordinator lost in a power failure. Each step is a whole round of [`GcRounds`](super::GcRounds), which begins by
+//! waiting for the maximum write age: so no message from before one step is still in flight in the next.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -25,15 +25,15 @@ const ROUNDS: u8 = 3;
 /// The origins that will be closed.
 #[derive(Debug, Default)]
 pub struct OriginClosing {
-    /// The origins of this node's shards: another one may have lost a record since.
+    /// The origins of this node's shards. A change means that a shard may have lost a record.
     own: Vec<Origin>,
-    /// The rounds that each has passed.
+    /// The rounds that each origin has passed, by slice.
     passed: BTreeMap<(SliceId, Origin), u8>,
 }
 
 impl OriginClosing {
-    /// Takes an exchange: origins in use stay open, and so do those of slices of which the peer has records in place
-    /// of an owner, or some that this node lacks.
+    /// Takes an exchange. Origins in use stay open. So do the origins of slices for which the peer holds records as a
+    /// fallback, or has records that this node lacks.
     pub fn exchanged(&mut self, exchanged: &Exchanged) {
         if self.own != exchanged.own_origins {
             self.own.clone_from(&exchanged.own_origins);
@@ -60,7 +60,7 @@ impl OriginClosing {
     /// Takes the end of a round: the slices that have passed it, and the origins that records wait for. Returns
     /// the origins that are closed, as clocks that cover all their dots.
     ///
-    /// They are closed in all slices, though records of one wait: nodes send equal clocks only once.
+    /// An origin is closed in all slices, even if records of only one wait for it: nodes send equal clocks only once.
     pub fn round_ended(&mut self, slices: &SliceClocks, awaited: &BTreeSet<Origin>) -> SliceClocks {
         let mut closed: BTreeMap<SliceId, SliceClock> = BTreeMap::new();
         self.passed.retain(|&(slice, origin), passed| {

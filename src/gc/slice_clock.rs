@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::version::{Dot, Origin, Record, VersionVector};
 
-/// For each origin the counter up to which an owner has processed every dot in the slice: it has stored the
-/// write, or found it replaced.
+/// For each origin, the counter up to which an owner has processed every dot in the slice: the owner has stored the
+/// write, or found it superseded.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SliceClock(VersionVector);
 
@@ -34,7 +34,7 @@ impl SliceClock {
         other.dots().for_each(|dot| self.cover(dot));
     }
 
-    /// What both clocks cover.
+    /// The dots that both clocks cover: their minimum.
     pub fn common(&self, other: &Self) -> Self {
         let dots = self.dots().filter_map(|own| {
             let up_to = other.0.get(own.origin)?;
@@ -48,9 +48,9 @@ impl SliceClock {
         self == other || other.dots().all(|dot| self.covers(dot))
     }
 
-    /// Whether a node with this clock needs no record like this one: it has processed each write that the record has
-    /// seen, so it has the values or knows that they are obsolete. A record without values always counts, since it may
-    /// be the only one that makes others obsolete.
+    /// Whether a node with this clock does not need the record: the node has processed each write in the record's
+    /// history, so it has the values or knows that they are obsolete. A tombstone is always needed, since it may be the
+    /// only record that makes other values obsolete.
     pub fn implies(&self, record: &Record) -> bool {
         let has_values = !record.versions().is_empty();
         has_values && record.history().is_within(|dot| self.covers(dot))

@@ -1,12 +1,12 @@
-//! When an owner may forget the record of a deleted key, and ghosts (REPLICATION.md, sections 3 and 5).
+//! When an owner may purge tombstones and dedup ids (REPLICATION.md, sections 3 and 5).
 //!
 //! ```text
-//!   floor ── a write's life ──► no fallback has a record ── an exchange with each owner ──► forgettable
+//!   floor ── maximum write age ──► no fallback has a record ── an exchange with each owner ──► GC watermark
 //! ```
 //!
-//! The floor alone proves that every owner has seen the delete. A record also remembers the ids of the writes that
-//! it has replaced, against other attempts of theirs, which no clock knows. Such an attempt is in flight for a
-//! limited time, or a fallback holds it, or an owner does: the three steps rule them out, in this order.
+//! The floor alone proves that every owner has seen the delete. But a record also keeps dedup ids: the ids of
+//! superseded writes, which guard against other attempts of these writes that no clock covers. Such an attempt is in
+//! flight for a limited time, or held by a fallback, or held by an owner: the three steps rule these out in order.
 
 mod waits;
 
@@ -25,15 +25,15 @@ use crate::version::Record;
 
 pub use waits::KeptTombstone;
 
-/// The steps from a floor to what may be forgotten. A peer that is away holds them up.
+/// The steps from a floor to the GC watermark. One peer that is down blocks them.
 #[derive(Debug)]
 pub struct GcRounds {
-    /// The longest time in which an attempt of a write, or a message with its record, is still taken.
+    /// The longest time for which an attempt of a write, or a message with its record, is still accepted.
     max_write_age: Duration,
     peers: BTreeSet<NodeId>,
     /// The last clocks of each peer.
     reported: BTreeMap<NodeId, SliceClocks>,
-    /// The slices of which each peer had records in place of an owner.
+    /// The slices for which each peer held records as a fallback.
     stands_in: BTreeMap<NodeId, BTreeSet<SliceId>>,
     /// The floors of the slices that have passed all steps so far.
     candidates: SliceClocks,
@@ -44,14 +44,14 @@ pub struct GcRounds {
 enum Stage {
     /// Attempts of the covered writes may be in flight.
     Aging(Moment),
-    /// These peers have not said since which slices they hold records for.
+    /// The peers that have not reported their fallback slices since the grace period ended.
     Asking(BTreeSet<NodeId>),
-    /// There was no exchange with these peers since.
+    /// The peers with which this step still needs an exchange.
     Exchanging(BTreeSet<NodeId>),
 }
 
 impl GcRounds {
-    /// Nothing may be forgotten yet.
+    /// Starts without a watermark: nothing may be purged yet.
     pub fn new(max_write_age: Duration, peers: impl IntoIterator<Item = NodeId>) -> Self {
         Self {
             max_write_age,
@@ -63,8 +63,8 @@ impl GcRounds {
         }
     }
 
-    /// Takes the end of an exchange that began at `began`; `others` names the other owners of a slice. If it was the
-    /// last one of all steps, returns for each slice the clock at or below which a record without values may go.
+    /// Takes the end of an exchange that began at `began`; `others` names the other owners of a slice. If the exchange
+    /// completes the last step, returns the GC watermark of each slice.
     pub fn exchanged(
         &mut self,
         peer: NodeId,
@@ -117,7 +117,7 @@ impl GcRounds {
     }
 }
 
-/// Whether a checked record may go.
+/// Whether a record, whose checksum is verified already, is a tombstone at or below the GC watermark.
 pub(crate) fn is_below_watermark(
     gc_watermark: &SliceClocks,
     key: &StoredKey,

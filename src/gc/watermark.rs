@@ -1,4 +1,4 @@
-//! The floor of a slice: what all its owners have processed (REPLICATION.md, section 5).
+//! The floor of a slice: the minimum of its owners' slice clocks (REPLICATION.md, section 5).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use crate::store::SliceId;
 /// A clock for each slice.
 pub type SliceClocks = BTreeMap<SliceId, Arc<SliceClock>>;
 
-/// The floors of the slices of which every other owner has reported a clock.
+/// The floors of the slices for which every other owner has reported a clock.
 pub(super) fn floors(
     own: &SliceClocks,
     reported: &BTreeMap<NodeId, SliceClocks>,
@@ -29,7 +29,7 @@ pub(super) fn floors(
     own.iter().filter_map(floor).collect()
 }
 
-/// What all of these owners of a slice have processed; nothing if one has reported no clock of it.
+/// The minimum of these owners' clocks of a slice; `None` if an owner has reported no clock for the slice.
 pub fn common_clock(
     slice: SliceId,
     owners: &[NodeId],

@@ -1,7 +1,7 @@
-//! Whether every key is served at the quorums of its bucket.
+//! Whether every key is served at the consistency levels of its bucket.
 //!
-//! It is an estimate: the owners are those of the newest epoch, a quorum by zone counts as a majority, and a node
-//! that is being rebuilt counts for no read, although it serves the slices that it has already.
+//! The result is an estimate: it uses the owners of the newest epoch, a quorum by zone counts as a majority, and a
+//! rebuilding node counts for no read, although it serves the slices that it has already.
 
 use super::cause::Cause;
 use super::connectivity::is_cut_off;
@@ -49,7 +49,7 @@ fn serving(seen: &Observations<'_>) -> Vec<Serving> {
     serving.collect()
 }
 
-/// Fallbacks fill a sloppy quorum, but a read that no owner replies to finds none of the stored values.
+/// Fallbacks fill a sloppy quorum, but a read needs at least one owner to find the stored values.
 fn is_available(bucket: &Bucket, list: &[NodeId], serving: &[Serving]) -> bool {
     let (owners, fallbacks) = list.split_at(usize::from(bucket.n).min(list.len()));
     let n = u8::try_from(owners.len()).unwrap_or(u8::MAX);

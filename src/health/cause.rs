@@ -1,4 +1,4 @@
-//! The causes of a verdict, each with what to do.
+//! The causes of a health verdict, each with advice for the operator.
 
 use serde::Serialize;
 
@@ -14,43 +14,34 @@ pub enum Cause {
     NoQuorum {
         /// The partitions of these keys.
         partitions: usize,
-        /// All partitions.
         of_partitions: usize,
         /// The names of their buckets.
         buckets: Vec<String>,
     },
     /// A node with data does not reply.
     Down { node: NodeId },
-    /// A node replies to clients, and not to its peers.
+    /// A node replies to clients, but not to its peers.
     Unreachable {
         node: NodeId,
         /// The peers that can't connect to it.
         from: Vec<NodeId>,
     },
-    /// A node was given up, and the layout still has it.
+    /// A node was force-removed, and is still in the layout.
     RemovedOwner { node: NodeId },
-    /// The open change of the layout waits for a node that is down or removed.
+    /// The open layout change waits for a node that is down or force-removed.
     ChangeWaits {
         node: NodeId,
         /// The epoch of the change.
         epoch: u64,
-        /// Whether the node never comes back.
+        /// Whether the node was force-removed.
         is_removed: bool,
     },
-    /// A node gets what its store lacks from the other owners.
+    /// A node is rebuilding its store from the other owners.
     Rebuilding { node: NodeId },
-    /// The free space of a node is below a watermark.
-    DiskPressure {
-        node: NodeId,
-        /// Its free space and its reserve.
-        disk: DiskUsage,
-    },
+    /// The free disk space of a node is below a watermark.
+    DiskPressure { node: NodeId, disk: DiskUsage },
     /// The clock of a node is off by more than the limit.
-    ClockOff {
-        node: NodeId,
-        /// Offset and limit.
-        clock: ClockStatus,
-    },
+    ClockOff { node: NodeId, clock: ClockStatus },
     /// A shard of a node has stopped reporting.
     Blocked { node: NodeId },
     /// An extension waits for its restart, or has ended.
@@ -62,7 +53,7 @@ pub enum Cause {
 }
 
 impl Cause {
-    /// The fact, with its numbers.
+    /// Describes the cause, with its numbers.
     pub fn message(&self) -> String {
         match self {
             Self::NoQuorum {
@@ -81,7 +72,7 @@ impl Cause {
                 format!("{node} runs, but {} can't connect to it", from.join(", "))
             }
             Self::RemovedOwner { node } => {
-                format!("{node} was removed, and its partitions lack a copy")
+                format!("{node} was removed, and its partitions lack a replica")
             }
             Self::ChangeWaits {
                 node,
@@ -96,7 +87,7 @@ impl Cause {
                 format!("the change to epoch {epoch} waits for {node}, which {state}")
             }
             Self::Rebuilding { node } => {
-                format!("{node} is being rebuilt, and refuses reads of what it lacks")
+                format!("{node} is being rebuilt, and refuses reads of its missing slices")
             }
             Self::DiskPressure { node, disk } => disk_message(*node, disk),
             Self::ClockOff { node, clock } => {
@@ -119,27 +110,27 @@ impl Cause {
         }
     }
 
-    /// What an operator can do about it.
+    /// The action that an operator can take.
     pub fn advice(&self) -> &'static str {
         match self {
             Self::NoQuorum { .. } => {
-                "Mend the other causes: requests for these keys fail, or miss stored values."
+                "Fix the other causes: requests for these keys fail, or miss stored values."
             }
             Self::Down { .. } => {
-                "Start it. If it is lost for good, see `cartwheel cluster remove --help`."
+                "Start the node. If it is permanently lost, see `cartwheel cluster remove --help`."
             }
             Self::Unreachable { .. } => {
-                "Check its setting node.bridge, and the network between these nodes."
+                "Check the node's setting node.bridge, and the network between these nodes."
             }
             Self::RemovedOwner { .. } => {
                 "Run `cartwheel cluster commit` once no other change is open."
             }
             Self::ChangeWaits {
                 is_removed: false, ..
-            } => "Start or remove it; until the copy ends, `cartwheel cluster cancel` also helps.",
+            } => "Start or remove the node, or run `cartwheel cluster cancel` during transfers.",
             Self::ChangeWaits {
                 is_removed: true, ..
-            } => "Take the change back with `cartwheel cluster cancel`.",
+            } => "Cancel the layout change with `cartwheel cluster cancel`.",
             Self::Rebuilding { .. } => {
                 "Keep the other owners running, and wait: `cartwheel status` shows the time left."
             }
@@ -147,11 +138,11 @@ impl Cause {
                 "Free or add disk space, delete keys, or let another node join."
             }
             Self::ClockOff { .. } => {
-                "Correct its clock (NTP): until then it refuses last-writer-wins writes."
+                "Correct the node's clock (NTP): until then it refuses last-writer-wins writes."
             }
-            Self::Blocked { .. } => "Check its disk and its log, and restart it.",
+            Self::Blocked { .. } => "Check the node's disk and log, and restart the node.",
             Self::ExtensionFailed { .. } => {
-                "Read the node's log: an extension that has ended starts again with its node."
+                "Read the node's log: an ended extension restarts only with its node."
             }
         }
     }

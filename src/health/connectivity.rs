@@ -1,14 +1,14 @@
-//! Nodes that run, and that their peers can't connect to.
+//! Running nodes that their peers can't connect to.
 
 use super::observations::Observations;
 use crate::failure::PeerState;
 use crate::message::client::StatusDescription;
 use crate::node::NodeId;
 
-/// Links to and from a node that has just started are down until their next attempt, which is no fault.
+/// Links to and from a node that has just started are down until the next connection attempt, which is no fault.
 const GRACE_MS: u64 = 5000;
 
-/// The nodes that can't connect to a target that is up. One that is cut off itself blames no peer that others reach.
+/// The nodes that can't connect to a target that is up. An isolated node counts only if the target is isolated too.
 pub(super) fn unreachable_from(seen: &Observations<'_>, target: &StatusDescription) -> Vec<NodeId> {
     let counts = |peer: &StatusDescription| !is_cut_off(seen, peer) || is_cut_off(seen, target);
     let peers = seen.statuses.iter();
@@ -16,7 +16,7 @@ pub(super) fn unreachable_from(seen: &Observations<'_>, target: &StatusDescripti
     peers.map(|peer| peer.node).collect()
 }
 
-/// Whether other nodes are up, and none of them can connect to this one.
+/// Whether other nodes are up, and none of them can connect to the target.
 pub(super) fn is_cut_off(seen: &Observations<'_>, target: &StatusDescription) -> bool {
     let mut others = seen.statuses.iter().filter(|peer| peer.node != target.node);
     seen.statuses.len() > 1 && others.all(|peer| misses(peer, target))

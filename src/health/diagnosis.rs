@@ -7,7 +7,7 @@ use crate::membership::MemberState;
 use crate::message::client::{ClusterMember, ExtensionState, StatusDescription};
 use crate::store::DiskPressure;
 
-/// Shards report every few milliseconds, but a busy machine may hold one up for seconds.
+/// Shards report every few milliseconds, but a busy machine may stall a shard for seconds.
 const BLOCKED_MS: u64 = 10_000;
 
 /// The causes of all members, by id.
@@ -23,7 +23,7 @@ pub(super) fn causes(seen: &Observations<'_>) -> Vec<Cause> {
     causes
 }
 
-/// Nobody misses a node without data, unless a change waits for it.
+/// An absent node without data is no problem, unless a layout change waits for it.
 fn of_absent(seen: &Observations<'_>, member: &ClusterMember) -> Option<Cause> {
     let (node, is_removed) = (member.node, member.state == MemberState::Removed);
     if seen.cluster.waits_for.contains(&node) {

@@ -1,7 +1,7 @@
 //! The health of a cluster: one verdict and its causes, from what its nodes report.
 //!
-//! A member is up if it has replied to whoever asks. Gossip takes some twenty seconds to notice the end of a node, so
-//! its opinion does not count here.
+//! A member is up if it has replied to the health check. Gossip takes some twenty seconds to detect a failed node, so
+//! the failure detector is not used here.
 
 mod availability;
 mod cause;
@@ -22,27 +22,25 @@ pub use observations::Observations;
 pub enum Verdict {
     /// Nothing needs an operator.
     Healthy,
-    /// Every key is served at the quorums of its bucket, but something is wrong.
+    /// Every key is served at the consistency levels of its bucket, but something is wrong.
     Degraded,
-    /// Some keys can't be read or written at the quorums of their bucket.
+    /// Some keys can't be read or written at the consistency levels of their bucket.
     Unavailable,
 }
 
 /// A verdict with its causes. It is displayed as one line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Health {
-    /// The state in one word.
     pub verdict: Verdict,
-    /// The nodes that own data or may still have some, without the removed ones.
+    /// The nodes that own data or may still hold some, without the force-removed ones.
     pub nodes: usize,
-    /// Those of them that have replied.
+    /// How many of these nodes have replied.
     pub nodes_up: usize,
-    /// What is wrong, each thing once.
+    /// The problems, each listed once.
     pub causes: Vec<Cause>,
 }
 
 impl Health {
-    /// Judges a cluster.
     pub fn of(seen: &Observations<'_>) -> Self {
         let mut causes = availability::causes(seen);
         let is_available = causes.is_empty();

@@ -5,14 +5,14 @@ use crate::membership::MemberState;
 use crate::message::client::{ClusterDescription, RingDescription, StatusDescription};
 use crate::node::NodeId;
 
-/// The cluster as one node describes it, and what each member says of itself.
+/// The cluster as one node describes it, and the status that each member reports.
 #[derive(Clone, Copy, Debug)]
 pub struct Observations<'a> {
-    /// The members, and the open change of the layout.
+    /// The members, and the open layout change.
     pub cluster: &'a ClusterDescription,
     /// The owners of the partitions.
     pub ring: &'a RingDescription,
-    /// The policies, whose quorums decide whether keys are available.
+    /// The bucket policies, whose consistency levels decide whether keys are available.
     pub buckets: &'a [Bucket],
     /// The status of each member that has replied.
     pub statuses: &'a [StatusDescription],
@@ -27,7 +27,7 @@ impl Observations<'_> {
         self.status(node).is_some()
     }
 
-    /// The nodes that the cluster needs: none that has left, was removed, or waits for its first commit.
+    /// The nodes that the cluster needs: not the drained, the force-removed, or nodes before their first commit.
     pub(super) fn data_nodes(&self) -> Vec<NodeId> {
         let members = self.cluster.members.iter();
         let needed = members.filter(|own| own.has_data && own.state != MemberState::Removed);

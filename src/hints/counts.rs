@@ -1,4 +1,4 @@
-//! What a node has recorded for each owner.
+//! The counts of a node's stored hints, by owner.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,6 @@ use crate::node::NodeId;
 use crate::store::{DirtySlice, HintKey, hint_recorded};
 use crate::time::WallTime;
 
-/// The hints of a node, by owner.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HintCounts(BTreeMap<NodeId, OwnerHints>);
 
@@ -16,14 +15,14 @@ pub struct OwnerHints {
     pub hints: u64,
     /// The bytes of their keys and values.
     pub bytes: u64,
-    /// The time of the oldest.
+    /// The time at which the oldest hint was recorded.
     pub oldest: Option<WallTime>,
-    /// Slices that the owner has to compare with the others.
+    /// Slices whose hints were not recorded, so that the owner has to repair them by anti-entropy.
     pub dirty_slices: u64,
 }
 
 impl HintCounts {
-    /// Adds an entry of the family.
+    /// Counts an entry of the hints family.
     pub(super) fn add(&mut self, key: &bytes::Bytes, value: &[u8]) {
         if let Some(mark) = DirtySlice::parse(key) {
             self.0.entry(mark.owner).or_default().dirty_slices += 1;
@@ -36,12 +35,11 @@ impl HintCounts {
         }
     }
 
-    /// The hints for an owner.
     pub fn of(&self, owner: NodeId) -> OwnerHints {
         self.0.get(&owner).copied().unwrap_or_default()
     }
 
-    /// Each owner that has any.
+    /// Each owner with hints or dirty slices.
     pub fn owners(&self) -> impl Iterator<Item = (NodeId, OwnerHints)> {
         self.0.iter().map(|(owner, hints)| (*owner, *hints))
     }

@@ -1,11 +1,11 @@
-//! The hints that a node may still record.
+//! The quota of hints that a node may still record.
 
 use std::collections::BTreeMap;
 
 use super::HintCounts;
 use crate::node::NodeId;
 
-/// The most bytes of hints on a node.
+/// The limits on the bytes of hints on a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HintBounds {
     /// For one owner.
@@ -14,7 +14,7 @@ pub struct HintBounds {
     pub in_all: u64,
 }
 
-/// Bytes of hints that one shard may record until the next count.
+/// Bytes of hints that one shard may record until the next scan.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HintQuota {
     in_all: u64,
@@ -24,7 +24,7 @@ pub struct HintQuota {
 }
 
 impl HintQuota {
-    /// What the counted hints leave to each of these shards.
+    /// Splits the bytes that remain below the limits evenly among the shards.
     pub fn new(bounds: HintBounds, counts: &HintCounts, shards: u16) -> Self {
         let shards = u64::from(shards.max(1));
         let left = |bound: u64, taken: u64| bound.saturating_sub(taken) / shards;
@@ -37,13 +37,13 @@ impl HintQuota {
         }
     }
 
-    /// Whether there is room for a hint.
+    /// Whether a hint fits the quota.
     pub fn has(&self, owner: NodeId, bytes: usize) -> bool {
         let of_owner = self.of_owners.get(&owner).unwrap_or(&self.of_owner);
         bytes as u64 <= self.in_all.min(*of_owner)
     }
 
-    /// Takes room for a hint. Returns false if there is not enough.
+    /// Charges a hint to the quota. Returns false if the hint does not fit.
     pub fn take(&mut self, owner: NodeId, bytes: usize) -> bool {
         if !self.has(owner, bytes) {
             return false;

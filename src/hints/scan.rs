@@ -1,7 +1,7 @@
-//! The count of the stored hints, range by range.
+//! The scan that counts the stored hints, range by range.
 //!
-//! The store is the only record of them, so a restarted node knows what it holds after one survey, and no
-//! write has to look whether its hint exists. What changes during a survey is in the next one.
+//! Hints are counted only from the store, so a restarted node knows its hints after one scan, and no write has to check
+//! whether its hint exists already. Changes during a scan show in the next scan.
 
 use bytes::Bytes;
 
@@ -9,7 +9,6 @@ use super::HintCounts;
 use crate::limits::{HINT_SCAN_BYTES_MAX, HINT_SCAN_ENTRIES_MAX};
 use crate::store::{Family, Range, RangeRead, successor};
 
-/// A count in progress.
 #[derive(Debug, Default)]
 pub struct HintScan {
     /// The last entry that was counted.
@@ -29,7 +28,7 @@ impl HintScan {
         }
     }
 
-    /// Counts a range. Returns all counts after the last one.
+    /// Counts a range. Returns the totals after the last range.
     pub fn count(&mut self, read: &RangeRead) -> Option<HintCounts> {
         for (key, value) in &read.entries {
             self.counts.add(key, value);

@@ -1,4 +1,4 @@
-//! What a node knows of its hints and their deliveries.
+//! The stats of a node's hints and their deliveries.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ use crate::message::client::{HintsDescription, HintsForOwner};
 use crate::node::NodeId;
 use crate::time::{Moment, WallTime};
 
-/// The last count, and the deliveries since the start.
+/// The counts of the last scan, and the deliveries since the node's start.
 #[derive(Clone, Debug, Default)]
 pub struct HintStats {
     counts: HintCounts,
@@ -24,7 +24,7 @@ struct Deliveries {
 }
 
 impl HintStats {
-    /// Takes a new count.
+    /// Takes the counts of a new scan.
     pub fn counted(&mut self, counts: HintCounts, now: Moment) {
         self.counts = counts;
         self.counted = Some(now);
@@ -32,29 +32,28 @@ impl HintStats {
         deliveries.for_each(|own| own.since_count = 0);
     }
 
-    /// Whether there were any hints at the last count.
+    /// Whether the last scan found any hints.
     pub fn has_hints(&self) -> bool {
         self.counts.bytes() > 0
     }
 
-    /// The hints at the last count.
+    /// The number of hints at the last scan.
     pub fn backlog(&self) -> u64 {
         self.counts.owners().map(|(_, own)| own.hints).sum()
     }
 
-    /// The owners that had any at the last count.
+    /// The owners that had hints at the last scan.
     pub fn owners(&self) -> Vec<NodeId> {
         let with_hints = self.counts.owners().filter(|(_, own)| own.hints > 0);
         with_hints.map(|(owner, _)| owner).collect()
     }
 
-    /// The owners that had dirty slices at the last count.
+    /// The owners that had dirty slices at the last scan.
     pub fn dirty_owners(&self) -> Vec<NodeId> {
         let dirty = self.counts.owners().filter(|(_, own)| own.dirty_slices > 0);
         dirty.map(|(owner, _)| owner).collect()
     }
 
-    /// Notes deliveries to an owner.
     pub fn delivered(&mut self, owner: NodeId, records: u64, now: Moment) {
         if records > 0 {
             let own = self.deliveries.entry(owner).or_default();
@@ -64,7 +63,7 @@ impl HintStats {
         }
     }
 
-    /// The hints at this time.
+    /// The current stats, by owner.
     pub fn describe(&self, node: NodeId, now: Moment, wall: WallTime) -> HintsDescription {
         let counted = self.counts.owners().map(|(owner, _)| owner);
         let owners: BTreeSet<_> = counted.chain(self.deliveries.keys().copied()).collect();
@@ -97,7 +96,7 @@ impl HintStats {
     }
 }
 
-/// The bytes of these hints, if all of them have as many.
+/// The bytes of `hints` out of `of_hints` hints, assuming that all have the same size.
 fn share(bytes: u64, hints: u64, of_hints: u64) -> u64 {
     let share = u128::from(bytes) * u128::from(hints) / u128::from(of_hints.max(1));
     u64::try_from(share).unwrap_or(u64::MAX)

@@ -1,4 +1,4 @@
-//! One numbered layout, as nodes agree on it and store it.
+//! One numbered layout, as Paxos chooses it and nodes store it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -34,15 +34,15 @@ impl fmt::Display for Revision {
 pub struct Epoch {
     /// Its number; the first is 1.
     pub number: u64,
-    /// The turn of the layout before, whose stores have agreed on this one.
+    /// The revision of the previous layout, whose members chose this one.
     pub after: Revision,
-    /// The times at which the cluster has gone on without lost members.
+    /// The forced commits that have excluded lost members.
     pub lineage: Lineage,
     /// The members by id.
     pub members: Vec<LayoutMember>,
     /// The owners of each partition in order of preference: a bucket with n owners takes the first n.
     pub owners: Vec<Vec<NodeId>>,
-    /// The nodes that have left, as long as they may have records that nobody else has.
+    /// Decommissioned nodes that may still hold the only copy of a record.
     pub decommissioned: Vec<FormerMember>,
     /// The capacities and zones by which the owners were chosen; none for the first epoch.
     pub candidates: Vec<Candidate>,
@@ -52,19 +52,17 @@ pub struct Epoch {
     pub metadata: Metadata,
 }
 
-/// The order of the layouts of a lineage. Each has its own Paxos instance, and has the next epoch or the next metadata
-/// revision.
+/// The order of the layouts of a lineage. Each layout has its own Paxos instance, and advances either the epoch or the
+/// metadata revision.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 pub struct Revision {
-    /// The number of the epoch.
     pub epoch: u64,
-    /// The revision of the cluster metadata.
     pub metadata: u32,
 }
 
-/// A node that has left the cluster.
+/// A decommissioned node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FormerMember {
     pub node: NodeId,
@@ -113,8 +111,8 @@ impl Epoch {
         self.members.len() / 2 + 1
     }
 
-    /// The number of the epoch after this one. A new lineage leaves out so many that its epochs are newer than any of
-    /// the lineage before: lost members may have gone on there.
+    /// The number of the next epoch. A new lineage skips numbers, so that its epochs are newer than any of the previous
+    /// lineage, in which the lost members may have committed more epochs.
     pub fn next_number(&self, lineage: &Lineage) -> u64 {
         match *lineage == self.lineage {
             true => self.number + 1,
@@ -122,8 +120,8 @@ impl Epoch {
         }
     }
 
-    /// The members of the epoch before that are lost for good. All others that are no members any more are listed as
-    /// departed, since they may still have records.
+    /// The members of the previous epoch that were force-removed. All other former members are listed as
+    /// decommissioned, since they may still have records.
     pub fn lost_since(&self, former: &Self) -> BTreeSet<NodeId> {
         let members = self.members.iter().map(|member| member.node);
         let decommissioned = self.decommissioned.iter().map(|former| former.node);
@@ -132,7 +130,7 @@ impl Epoch {
         before.filter(|node| !known.contains(node)).collect()
     }
 
-    /// Each partition's owners, and behind them all other members: its fallbacks.
+    /// Each partition's owners, followed by all other members as its fallbacks.
     pub(super) fn preference_lists(&self) -> Vec<PreferenceList> {
         let (lists, zones) = ((0..).zip(&self.owners), self.zones());
         let list = |(partition, owners): (u64, &Vec<NodeId>)| {
@@ -144,7 +142,7 @@ impl Epoch {
         lists.map(list).collect()
     }
 
-    /// The zone of each member; nothing if all are in one.
+    /// The zone of each member; empty if all are in one zone.
     fn zones(&self) -> BTreeMap<NodeId, &str> {
         let zones = self.candidates.iter().map(|own| (own.node, &*own.zone));
         let differs = |pair: &[Candidate]| pair[0].zone != pair[1].zone;
@@ -152,8 +150,8 @@ impl Epoch {
         zones.filter(|_| are_several).collect()
     }
 
-    /// The members that own nothing of a partition, by the hash of both: if one goes, the order of the others stays
-    /// (rendezvous hashing: Thaler and Ravishankar, 1998).
+    /// The members that do not own a partition, by the hash of node and partition: removing one keeps the order of the
+    /// others (rendezvous hashing: Thaler and Ravishankar, 1998).
     fn fallbacks(&self, partition: u64, owners: &[NodeId]) -> Vec<NodeId> {
         let members = self.members.iter().map(|member| member.node);
         let mut others: Vec<_> = members.filter(|node| !owners.contains(node)).collect();
@@ -163,25 +161,25 @@ impl Epoch {
 }
 
 impl Value for Epoch {
-    /// A layout that begins a lineage adopts no ordinary one: the lost members may have agreed on another one.
+    /// A layout that begins a lineage adopts no ordinary layout: the lost members may have chosen another one.
     ///
-    /// An ordinary layout adopts none that begins a lineage, and such a one adopts no other if the same members are
-    /// lost there: its proposer is asked, and would not vote if it followed its layout. Now that it has voted it never
-    /// will.
+    /// An ordinary layout adopts none that begins a lineage. A layout that begins a lineage does not adopt another such
+    /// layout that excludes all the same members: the other's proposer is a voter, and would not vote if it followed
+    /// its own layout. Having voted, it never will follow it.
     fn must_adopt(&self, accepted: &Self) -> bool {
         let (own, other) = (&self.lineage, &accepted.lineage);
         let may_be_followed = || own.lost().any(|node| !other.has_lost(node));
         own == other || self.replaces(accepted) && may_be_followed()
     }
 
-    /// So a voter keeps the last ordinary layout, and the last that begins a lineage.
+    /// A voter keeps the last ordinary layout, and the last layout that begins a lineage.
     fn replaces(&self, accepted: &Self) -> bool {
         self.lineage.generation() == accepted.lineage.generation()
     }
 }
 
-/// Puts those fallbacks first whose zone has the fewest nodes before them. So a write keeps its zones while an owner is
-/// down, and so does a later bucket with more owners.
+/// Orders the fallbacks so that zones with the fewest earlier nodes come first. A write then still spans its zones
+/// while an owner is down, and so does a later bucket with a larger n.
 fn spread(list: &mut [NodeId], owners: usize, zones: &BTreeMap<NodeId, &str>) {
     if zones.is_empty() {
         return;

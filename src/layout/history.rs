@@ -1,4 +1,4 @@
-//! The last changes of the layout, as every epoch carries them.
+//! The recent layout changes, which every epoch carries.
 
 use super::Epoch;
 use super::claim::Candidate;
@@ -8,7 +8,7 @@ use crate::node::NodeId;
 use crate::time::WallTime;
 
 impl Epoch {
-    /// Notes the commit in the history. Of equal plans from two nodes one is chosen, with its record.
+    /// Records the commit in the history. Of equal plans from two nodes, Paxos chooses one with its record.
     #[must_use]
     pub fn committed(
         mut self,

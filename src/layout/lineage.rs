@@ -1,20 +1,19 @@
-//! The lineage of a layout: the times at which the cluster has gone on without lost members (decision 52).
+//! The lineage of a layout: the forced commits that have excluded lost members (decision 52).
 
 use serde::{Deserialize, Serialize};
 
 use crate::node::NodeId;
 
-/// Every time at which an operator has let the cluster go on without members that were lost, the oldest first. None in
-/// most clusters.
+/// Every `cluster commit --without` in the cluster's history, the oldest first. Empty in most clusters.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Lineage(Vec<Fork>);
 
 /// The beginning of a lineage.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 struct Fork {
-    /// Random: two halves of a cluster that have both gone on without the other differ by it.
+    /// Random, to distinguish two halves of a cluster that have each excluded the other.
     id: u64,
-    /// The members that were declared lost.
+    /// The force-removed members.
     lost: Vec<NodeId>,
 }
 
@@ -28,38 +27,38 @@ impl Lineage {
         Self(forks)
     }
 
-    /// Tells it from others; 0 for the first one.
+    /// The id of the last fork; 0 for the first lineage.
     pub fn id(&self) -> u64 {
         self.0.last().map_or(0, |fork| fork.id)
     }
 
-    /// How often the cluster has gone on without lost members.
+    /// The number of forks.
     pub fn generation(&self) -> usize {
         self.0.len()
     }
 
-    /// The ids of all that it descends from, the oldest first.
+    /// The ids of all its forks, the oldest first.
     pub fn ids(&self) -> Vec<u64> {
         self.0.iter().map(|fork| fork.id).collect()
     }
 
-    /// Whether a node that follows it ends when it was declared lost in another one, which has these ids. It does not if
-    /// it has gone on without others itself.
+    /// Whether a node of this lineage must stop when the lineage with the ids `other` has force-removed it. The node
+    /// keeps running if its own lineage has forked separately.
     pub fn ends_for(&self, other: &[u64]) -> bool {
         other.starts_with(&self.ids())
     }
 
-    /// Whether it is the other one, or descends from it.
+    /// Whether this lineage equals `other`, or descends from it.
     pub fn continues(&self, other: &Self) -> bool {
         self.0.starts_with(&other.0)
     }
 
-    /// The members that it has gone on without. They never come back.
+    /// The members that its forks have force-removed, permanently.
     pub fn lost(&self) -> impl Iterator<Item = NodeId> {
         self.0.iter().flat_map(|fork| &fork.lost).copied()
     }
 
-    /// Whether it has gone on without a node.
+    /// Whether one of its forks has force-removed a node.
     pub fn has_lost(&self, node: NodeId) -> bool {
         self.lost().any(|lost| lost == node)
     }

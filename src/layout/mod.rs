@@ -1,7 +1,7 @@
 //! Layouts: the owners of each partition, as numbered epochs (REPLICATION.md, section 9).
 //!
-//! Epoch 1 comes from the configuration. Each later one is agreed on by the members of the one before, and records
-//! move to their new owners phase by phase (`view.rs`).
+//! Epoch 1 comes from the configuration. The members of each epoch choose the next one by Paxos, and a rebalance moves
+//! records to their new owners phase by phase (`wire/layout/view.rs`).
 
 pub mod claim;
 mod epoch;
@@ -37,26 +37,25 @@ pub type PreferenceList = Arc<[NodeId]>;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LayoutState {
     pub epoch: Epoch,
-    /// How far the change to it has come.
+    /// The phase of the layout change.
     pub phase: Phase,
-    /// The epoch before, until the change is settled.
+    /// The previous epoch, until the phase is stable.
     pub former: Option<Epoch>,
 }
 
 impl LayoutState {
-    /// Its key in the family of node metadata. A node stores none before the first change.
+    /// Its key in the column family of node metadata. A node stores none before the first layout change.
     pub const KEY: &'static [u8] = b"layout";
 
     pub fn to_bytes(&self) -> Bytes {
         encode(self)
     }
 
-    /// Reads a stored form.
+    /// Decodes a stored layout.
     pub fn parse(bytes: &Bytes) -> Result<Self, DecodeError> {
         decode(Kind(0), bytes)
     }
 
-    /// The view of the layout.
     pub fn view(&self) -> View {
         View {
             epoch: self.epoch.number,
@@ -64,13 +63,13 @@ impl LayoutState {
         }
     }
 
-    /// Whether a node may follow another layout after this one: it descends from this one, and has not lost the node.
+    /// Whether a node may switch to `next`: it descends from this layout, and has not force-removed the node.
     pub fn leads_to(&self, next: &Self, node: NodeId) -> bool {
         let lineage = &next.epoch.lineage;
         lineage.continues(&self.epoch.lineage) && !lineage.has_lost(node)
     }
 
-    /// The layout after this one, on which its members have agreed: a change begins with a new epoch, and a new bucket
+    /// The state after Paxos has chosen `epoch`: a new epoch number begins a layout change, and a new metadata revision
     /// changes nothing else.
     #[must_use]
     pub fn next(&self, epoch: Epoch) -> Self {
@@ -87,7 +86,7 @@ impl LayoutState {
         }
     }
 
-    /// What a node follows that hears of another layout; nothing if that is no news.
+    /// The layout to follow after a peer has sent `other`; `None` if `other` has nothing newer.
     #[must_use]
     pub fn heard(&self, other: Self) -> Option<Self> {
         let (own, new) = (self.epoch.revision(), other.epoch.revision());
@@ -118,9 +117,9 @@ pub struct Layout {
     /// The members of both epochs.
     members: Vec<LayoutMember>,
     lists: Vec<PreferenceList>,
-    /// Those of the epoch before; none once the change is settled.
+    /// The preference lists of the previous epoch; empty once the phase is stable.
     former: Vec<PreferenceList>,
-    /// The members of the epoch before that are lost for good.
+    /// The force-removed members of the previous epoch.
     lost: BTreeSet<NodeId>,
     zoning: Zoning,
 }
@@ -135,7 +134,6 @@ impl Layout {
         })
     }
 
-    /// The layout in this state.
     pub fn new(state: LayoutState) -> Self {
         let former = state.former.as_ref();
         let lost = former.map(|former| state.epoch.lost_since(former));
@@ -165,12 +163,12 @@ impl Layout {
         &self.state
     }
 
-    /// The epoch, and the phase of the change to it.
+    /// The epoch, and the phase of its layout change.
     pub fn view(&self) -> View {
         self.state.view()
     }
 
-    /// The times at which the cluster has gone on without lost members.
+    /// The forced commits that have excluded lost members.
     pub fn lineage(&self) -> &Lineage {
         &self.state.epoch.lineage
     }
@@ -181,7 +179,7 @@ impl Layout {
         u8::try_from(self.lists.len().trailing_zeros()).unwrap_or(0)
     }
 
-    /// The members of both epochs by id, without those that are lost for good.
+    /// The members of both epochs by id, except force-removed ones.
     pub fn members(&self) -> &[LayoutMember] {
         &self.members
     }
@@ -200,19 +198,19 @@ impl Layout {
         &self.lists
     }
 
-    /// The first n owners of a partition in both epochs of an open change.
+    /// The first n owners of a partition in both epochs, during a layout change.
     pub fn old_and_new(&self, partition: PartitionId, n: u8) -> Option<(&[NodeId], &[NodeId])> {
         let old = self.former.get(usize::from(partition.0))?;
         let new = self.preference_list(partition);
         Some((first_of(old, n), first_of(new, n)))
     }
 
-    /// The places of these owners by zone, as a node sees them.
+    /// The places of these owners by zone, the zone of `node` first.
     pub fn zones(&self, owners: &[NodeId], node: NodeId) -> Zones {
         self.zoning.zones(owners, node)
     }
 
-    /// The places of these owners that are in the zone of a node; none if there is but one zone.
+    /// The places of the owners in the zone of `node`; none if there is only one zone.
     pub fn near(&self, owners: &[NodeId], node: NodeId) -> Places {
         self.zoning.near(owners, node)
     }
@@ -224,7 +222,7 @@ impl Layout {
         member.map_or("", |member| &member.zone)
     }
 
-    /// The nodes of the keys of a partition whose buckets have n owners.
+    /// The nodes of a slice: a partition, for buckets with this n.
     pub fn placement(&self, partition: PartitionId, n: u8) -> Placement {
         let new = (self.preference_list(partition), n);
         let Some(OldOwners { nodes, left, lost }) = self.old_owners(partition, n) else {
@@ -233,7 +231,7 @@ impl Layout {
         let old = (&nodes, left);
         match self.state.phase {
             Phase::Announced if lost == 0 => Placement::settled(old),
-            // Else a write would have too few copies for as long as one of the new owners is away.
+            // Otherwise a write would have too few copies while one of the new owners is down.
             Phase::Announced | Phase::WritingBoth | Phase::Copying => {
                 Placement::moving(old, new).with_lost(lost)
             }
@@ -242,11 +240,11 @@ impl Layout {
         }
     }
 
-    /// The owners before an open change. Nothing if all of them are lost: then nobody has the keys of the partition, and
-    /// nobody has to be asked for them.
+    /// The owners before the current layout change. `None` if all were force-removed: then no node has the partition's
+    /// keys, and no old owner has to be asked for them.
     ///
-    /// A quorum of those that are left has each write that any of them has: r and w are cut down to their number, and
-    /// if r + w > n, either is all of them, or the two share one (decision 50).
+    /// A quorum of the remaining owners has each write that any of them has: r and w are capped at their number, and if
+    /// r + w > n, either one of the two is all of them, or the two overlap (decision 50).
     fn old_owners(&self, partition: PartitionId, n: u8) -> Option<OldOwners> {
         let old = self.former.get(usize::from(partition.0))?;
         if self.lost.is_empty() || failpoints::is_planted(PlantedBug::CountTheLost) {
@@ -260,8 +258,8 @@ impl Layout {
         (left > 0).then_some(OldOwners { nodes, left, lost })
     }
 
-    /// The owners that reads ask, and those that they would ask if they were not lost. A write before the loss may be
-    /// on any w of them.
+    /// The owners that reads ask, plus the force-removed owners that reads would ask. A write from before the removal
+    /// may be on any w of them.
     pub fn readers_and_lost(&self, partition: PartitionId, n: u8) -> &[NodeId] {
         let first = |list| first_of(list, n);
         let old = self.former.get(usize::from(partition.0)).map(first);
@@ -271,18 +269,18 @@ impl Layout {
         old.filter(is_left).unwrap_or(new)
     }
 
-    /// The members before the open change that are lost for good: nobody waits for them.
+    /// The force-removed members of the previous epoch: the layout change does not wait for them.
     pub fn lost(&self) -> &BTreeSet<NodeId> {
         &self.lost
     }
 }
 
-/// The members before an open change, without those that are lost for good.
+/// A preference list of the previous epoch, without force-removed members.
 struct OldOwners {
     nodes: PreferenceList,
-    /// The number of owners that are left: the first nodes.
+    /// The number of remaining owners: the first nodes.
     left: u8,
-    /// The number of owners that are lost.
+    /// The number of force-removed owners.
     lost: u8,
 }
 

@@ -4,7 +4,7 @@ use super::PreferenceList;
 use crate::node::NodeId;
 use crate::quorum::Places;
 
-/// The nodes of a slice: those that reads ask, then the owners in the other epoch of an open change, then the
+/// The nodes of a slice: the owners that reads ask, then the owners in the other epoch of a layout change, then the
 /// fallbacks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Placement {
@@ -12,11 +12,11 @@ pub struct Placement {
     pub nodes: PreferenceList,
     /// The number of nodes that reads ask: the first ones.
     readers: u8,
-    /// The number of owners in both epochs: these and the next ones.
+    /// The number of owners in both epochs: the readers and the nodes after them.
     owners: u8,
     /// The places of the owners in the other epoch; none if the slice does not move.
     joint: Places,
-    /// The number of owners that reads would ask, too, if they were not lost for good.
+    /// The number of force-removed owners that reads would otherwise ask too.
     lost: u8,
 }
 
@@ -33,7 +33,7 @@ impl Placement {
         }
     }
 
-    /// A slice that moves: reads ask the first owners of one list, and writes go to those of the other as well.
+    /// A slice that moves: reads ask the owners in `read`, and writes go to the owners in `other` as well.
     pub(super) fn moving(read: (&PreferenceList, u8), other: (&PreferenceList, u8)) -> Self {
         let settled = Self::settled(read);
         let ((read, _), (other, n)) = (read, other);
@@ -63,19 +63,19 @@ impl Placement {
         }
     }
 
-    /// The same nodes, of which reads would ask so many more if they were not lost for good.
+    /// Sets the number of force-removed owners that reads would otherwise ask too.
     #[must_use]
     pub(super) fn with_lost(self, lost: u8) -> Self {
         Self { lost, ..self }
     }
 
-    /// The number of owners of which each write is on w: those that reads ask, and those that are lost for good.
+    /// The number of owners that reads ask, plus the force-removed ones: each write is on w of them.
     pub fn readers_and_lost(&self) -> u8 {
         self.readers + self.lost
     }
 
-    /// The same nodes with one that holds the key: without a place among the owners it has the first one behind them.
-    /// It need not be a member any more.
+    /// Adds a node that holds the key. If it is not an owner, it gets the first place after the owners. It need not be
+    /// a member any more.
     #[must_use]
     pub fn held_by(mut self, node: NodeId) -> Self {
         if !self.owners().contains(&node) {

@@ -1,4 +1,4 @@
-//! The zones of the members, as the layout was agreed on with them.
+//! The zones of the members, as committed with the layout.
 
 use std::collections::BTreeMap;
 
@@ -8,14 +8,14 @@ use crate::node::NodeId;
 use crate::quorum::{Places, QuorumKind, Zones, majority};
 use crate::store::SliceId;
 
-/// The zone of each member, as a number; empty if all are in one. Those whose zone has no name are in one together.
+/// The zone of each member, as a number; empty if all are in one zone. Members without a zone name share one zone.
 type Numbers = BTreeMap<NodeId, usize>;
 
-/// The zones in the newest epoch, and in the one before while the change is open.
+/// The zones in the newest epoch, and in the previous epoch during a layout change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Zoning {
     zones: Numbers,
-    /// Each node's first zone of the two.
+    /// Each node's zone in the older of its epochs.
     former: Numbers,
 }
 
@@ -29,7 +29,7 @@ impl Zoning {
         }
     }
 
-    /// The places of the owners that are in the zone of `node`; none if there is but one zone.
+    /// The places of the owners in the zone of `node`; none if there is only one zone.
     pub(super) fn near(&self, owners: &[NodeId], node: NodeId) -> Places {
         let mut near = Places::default();
         if let Some(own) = self.zones.get(&node) {
@@ -40,7 +40,7 @@ impl Zoning {
         near
     }
 
-    /// The places of the owners by zone, that of `node` first.
+    /// The places of the owners by zone, the zone of `node` first.
     pub(super) fn zones(&self, owners: &[NodeId], node: NodeId) -> Zones {
         if self.zones.is_empty() {
             let own = Places::first(u8::try_from(owners.len()).unwrap_or(u8::MAX));
@@ -58,7 +58,7 @@ impl Zoning {
         }
     }
 
-    /// The least number of these owners that a majority in one zone can be, in both epochs.
+    /// The smallest majority of these owners in any one zone, in either epoch.
     fn least_majority(&self, owners: &[NodeId]) -> u8 {
         let all = u8::try_from(owners.len()).unwrap_or(u8::MAX);
         let zones = [&self.zones, &self.former].map(|numbers| sorted(numbers, owners));
@@ -84,7 +84,7 @@ fn numbers<'a>(candidates: impl Iterator<Item = &'a Candidate>) -> Numbers {
     }
 }
 
-/// The places of the owners by zone. One that leaves with the first epoch that has zones is in none.
+/// The places of the owners by zone. An owner that is decommissioned by the first epoch with zones is in no zone.
 fn sorted(numbers: &Numbers, owners: &[NodeId]) -> BTreeMap<usize, Places> {
     let mut zones: BTreeMap<usize, Places> = BTreeMap::new();
     for (place, owner) in owners.iter().enumerate() {
@@ -96,7 +96,7 @@ fn sorted(numbers: &Numbers, owners: &[NodeId]) -> BTreeMap<usize, Places> {
 }
 
 impl Layout {
-    /// The least number of these owners that a quorum can mean.
+    /// The fewest of these owners that can satisfy a consistency level.
     pub fn least(&self, quorum: QuorumKind, owners: &[NodeId]) -> u8 {
         match quorum {
             QuorumKind::Local => self.zoning.least_majority(owners),
@@ -104,8 +104,8 @@ impl Layout {
         }
     }
 
-    /// The owners of a slice by zone, as a node sees them. Behind them are those that reads would ask if they were not
-    /// lost for good.
+    /// The owners of a slice by zone, as `node` sees them, followed by the force-removed owners that reads would
+    /// otherwise ask.
     pub fn zones_and_lost(&self, slice: SliceId, owners: &[NodeId], node: NodeId) -> Zones {
         let readers = self.readers_and_lost(slice.partition, slice.n).iter();
         let lost = readers.filter(|node| self.lost.contains(node));

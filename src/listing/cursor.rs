@@ -27,8 +27,8 @@ pub(super) struct Cursor {
     pub(super) after: Bytes,
 }
 
-/// The position of a cursor: the listing continues behind this stored key, or before the first key with
-/// this prefix. Checkers compare stored keys with it; to all others a cursor is opaque.
+/// The position of a cursor: the listing continues after this stored key, or at the first key with this prefix. Test
+/// checkers compare stored keys with it; for all other callers a cursor is opaque.
 pub fn position_of(cursor: &Bytes) -> Result<Bytes, CursorError> {
     let Cursor {
         partition, after, ..
@@ -112,7 +112,7 @@ impl Cursor {
         bytes.freeze()
     }
 
-    /// Moves behind a key, or to the next partition. Returns false behind the last possible partition.
+    /// Moves past a key, or to the next partition. Returns false after the last possible partition.
     pub(super) fn advance(&mut self, through: Bytes) -> bool {
         if !through.is_empty() {
             self.after = through;

@@ -1,5 +1,4 @@
-//! The choice of owners for a listing's requests: as many as replies are needed, and another for each
-//! slow one.
+//! The choice of owners for a listing's requests: one per required reply, and one more for each slow owner.
 
 use std::collections::BTreeSet;
 
@@ -12,9 +11,9 @@ use crate::time::Moment;
 pub(super) struct Owners {
     /// Owners asked for the current range, in order.
     asked: Vec<NodeId>,
-    /// Those without a reply.
+    /// Owners that were asked and have not replied.
     in_flight: Vec<NodeId>,
-    /// The time from which they count as slow.
+    /// The time from which the owners in flight count as slow.
     hedge_at: Moment,
     /// Slow owners: asked last, and not counted on until one of their replies arrives.
     slow: BTreeSet<NodeId>,

@@ -63,7 +63,7 @@ pub enum NotListed {
 }
 
 impl Listing {
-    /// Continues where the last page ended, for a client that waits so long.
+    /// Continues where the last page ended. `wait` is the client's timeout.
     pub fn begin(
         ring: Arc<Ring>,
         list: &List,
@@ -142,7 +142,7 @@ impl Listing {
         }
         self.owners.ended(owner);
         self.busy |= answer == Err(NotListed::Busy);
-        // A reply without progress would be requested for ever.
+        // A reply without progress would cause the same request to repeat forever.
         let view = self.ring.layout().view();
         let makes_progress = |answer: &ReplicaListed| {
             answer.through.is_empty() || answer.through > self.cursor.after
@@ -215,9 +215,8 @@ impl Listing {
         (self.busy, self.has_progress) = (false, true);
         let partitions = 1_u32 << self.ring.layout().partition_bits();
         let more = self.cursor.advance(through) && u32::from(self.cursor.partition) < partitions;
-        // The time limit applies even if few keys are found, as beside a far larger bucket: a page that
-        // timed out would be repeated from its beginning. One range is always read, so that each page
-        // makes progress.
+        // The time limit applies even if few keys are found, as when a far larger bucket shares the slice: a page that
+        // timed out would be repeated from its beginning. One range is always read, so that each page makes progress.
         let enough = self.wanted() == 0 || now >= self.page_end;
         if more && enough {
             self.listed.next = self.cursor.encode();

@@ -1,16 +1,16 @@
 //! Whether a node that starts founds a cluster (decision 73).
 //!
-//! The configuration of a sole founder names no other node, however much its cluster has grown. With an empty directory
-//! it can't tell its first start from one after the loss of its disk.
+//! The configuration of a sole founder names no other node, however much its cluster has grown. With an empty
+//! directory, the node can't distinguish its first start from a start after the loss of its disk.
 
 /// The permission to found a cluster of one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bootstrap {
-    /// The operator has not given it.
+    /// The operator has not passed `--bootstrap`.
     No,
-    /// The operator has given it for this start.
+    /// The operator has passed `--bootstrap` for this start.
     Asked,
-    /// The store is in memory, and empty at every start: it founds a cluster unless it knows of one.
+    /// The store is in memory, and empty at every start: the node founds a cluster unless it knows of one.
     Implied,
 }
 
@@ -19,46 +19,45 @@ pub enum Bootstrap {
 pub struct StartFacts {
     /// Whether `cluster.members` names this node alone.
     pub is_sole_founder: bool,
-    /// Whether its store is marked as complete.
+    /// Whether its store state is complete.
     pub is_complete: bool,
-    /// Whether its store is marked as having lost writes.
+    /// Whether its store state records lost writes.
     pub has_lost: bool,
     /// Whether it has saved other members that an operator has admitted.
     pub knows_others: bool,
-    /// Whether it has a seed.
     pub has_seed: bool,
 }
 
 /// How a node starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StartAs {
-    /// Its store is complete, or its configuration names the nodes that complete it.
+    /// Its store is complete, or its configuration names the nodes to rebuild from.
     Member,
-    /// It marks its store as complete before it serves.
+    /// It sets its store state to complete before it serves.
     Founder,
-    /// It marks its store as having lost writes, and serves no client before it follows the layout of its cluster.
+    /// It records lost writes in its store state, and serves no client before it follows the layout of its cluster.
     Returning,
 }
 
 /// A start that is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BootstrapError {
-    /// Nothing says whether the cluster exists.
+    /// The node can't tell whether its cluster exists.
     #[error(
-        "the store is new, and cluster.members names only this node: start it once with --bootstrap to found a new cluster, or with --seed HOST:PORT of another node if its cluster exists"
+        "the store is uninitialized, and cluster.members names only this node: start it once with --bootstrap to found a new cluster, or with --seed HOST:PORT of another node if its cluster exists"
     )]
     Undecided,
-    /// The flag would found a second cluster after the loss of the disk, if it could stay in a service file.
+    /// Left in a service file, the flag would found a second cluster after the loss of the disk.
     #[error(
         "--bootstrap is refused, since this store belongs to a cluster already: start without it"
     )]
     Founded,
-    /// The seed says that the cluster exists.
+    /// A seed implies that the cluster exists.
     #[error(
         "--bootstrap founds a new cluster, and node.seed names a node of an existing one: start with only one of them"
     )]
     Seeded,
-    /// The flag means nothing here.
+    /// The flag applies only to a sole founder.
     #[error("--bootstrap is refused, since cluster.members names other nodes: start without it")]
     NotAlone,
 }

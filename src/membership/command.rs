@@ -1,4 +1,4 @@
-//! Which commands of operators a member takes.
+//! Validation of operator commands on a member.
 
 use super::MemberState;
 use super::list::MemberList;
@@ -9,30 +9,30 @@ use crate::node::NodeId;
 /// Why the state of a member can't change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RefusedCommand {
-    /// What a removed node had is given up.
+    /// Removal is permanent: the node's unreplicated writes are abandoned.
     #[error(
         "{node} was removed, and its id can't be used again: start the node with a new id and an empty disk"
     )]
     Removed { node: NodeId },
-    /// The node can still hand its data over.
+    /// The node can still be decommissioned.
     #[error(
-        "{node} is up, and a removed node takes the writes that it alone has with it: let it leave instead, or stop it and wait until it is shown as down"
+        "{node} is up, and force-removing it would lose the writes that only it has: decommission it with `cluster leave`, or stop it and wait until it is shown as down"
     )]
     Up { node: NodeId },
-    /// The node may only be slow, or cut off from the one that was asked.
+    /// The node may only be slow, or partitioned from the node that got the command.
     #[error(
-        "{node} does not reply, but was heard of {silent_s} s ago, and may be up: if it is lost, try again in {left_s} s, when it counts as down"
+        "{node} does not reply, but its last heartbeat was {silent_s} s ago, so it may be up: if it is lost, try again in {left_s} s, when it counts as down"
     )]
     Silent {
         node: NodeId,
-        /// The seconds since any node has heard of it.
+        /// The seconds since the last heartbeat that any node has received from it.
         silent_s: u64,
         /// The seconds until it counts as down.
         left_s: u64,
     },
-    /// The node can't hand its data over.
+    /// A node that is down can't be decommissioned.
     #[error(
-        "{node} is down, and can't hand its data over: start it first, or give it up with the writes that it alone has"
+        "{node} is down, and can't be decommissioned: start it first, or force-remove it and lose the writes that only it has"
     )]
     Down { node: NodeId },
 }
@@ -70,7 +70,7 @@ pub fn check_command(
     }
 }
 
-/// Checks whether a member may be given up: a node that is up has writes that nobody else has.
+/// Checks whether a member may be force-removed: a node that is up has writes that no other node has.
 pub fn check_force_removal(node: NodeId, presence: Presence) -> Result<(), RefusedCommand> {
     match presence {
         Presence::Up => Err(RefusedCommand::Up { node }),

@@ -3,8 +3,8 @@
 use crate::entropy::Entropy;
 use crate::node::NodeId;
 
-/// A seed is contacted once in so many rounds: often enough for two clusters that have lost each other to
-/// meet within seconds, and seldom enough for a seed of hundreds of nodes.
+/// A seed is contacted once in this many rounds: often enough for two partitioned halves of a cluster to meet within
+/// seconds, and seldom enough for a seed of hundreds of nodes.
 const ROUNDS_PER_SEED: u64 = 10;
 
 /// A node to exchange lists with.
@@ -19,9 +19,9 @@ pub enum Contact {
 /// The nodes to choose from.
 #[derive(Debug)]
 pub struct Candidates<'a> {
-    /// Members that were heard of lately.
+    /// Members with a recent heartbeat.
     pub live: Vec<NodeId>,
-    /// All others.
+    /// All other members.
     pub silent: Vec<NodeId>,
     /// Configured addresses.
     pub seeds: &'a [String],
@@ -30,8 +30,8 @@ pub struct Candidates<'a> {
 impl Candidates<'_> {
     /// The contacts of one round: a live member, sometimes a silent one too, and sometimes a seed.
     ///
-    /// The whole cluster together contacts each silent member about once a round. A node without live
-    /// members tries both other kinds each time.
+    /// The whole cluster together contacts each silent member about once a round. A node without live members tries a
+    /// silent member and a seed in every round.
     pub fn choose(&self, entropy: &mut dyn Entropy) -> Vec<Contact> {
         let alone = self.live.is_empty();
         let (live, silent) = (self.live.len() as u64, self.silent.len() as u64);

@@ -23,7 +23,7 @@ use crate::time::Moment;
 /// An error costs nothing, since silent members are contacted, too.
 const PHI_SILENT: f64 = 4.0;
 
-/// Rounds between two heartbeats of a member, as long as it has sent few.
+/// The assumed rounds between two heartbeats of a member, until enough intervals are measured.
 const ROUNDS_PER_BEAT: u32 = 2;
 
 /// Rounds without a heartbeat after which a silence is an outage.
@@ -36,7 +36,6 @@ const ROUNDS_PER_PAUSE: u32 = 3;
 #[derive(Clone, Debug)]
 pub struct GossipOptions {
     pub node: NodeId,
-    /// The run of its process.
     pub incarnation: IncarnationId,
     pub profile: Profile,
     /// Addresses of nodes that know the others.
@@ -51,15 +50,15 @@ pub struct Gossip {
     options: GossipOptions,
     list: MemberList,
     own: Beat,
-    /// The heartbeats of the other members, by member.
+    /// The heartbeats received from each other member.
     heard: BTreeMap<NodeId, Heartbeats>,
     wakefulness: Wakefulness,
     rounds: u64,
 }
 
-/// A command on a node that is in no list.
+/// A command on a node that is not in the member list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{node} is no member: start it with the address of a member as its seed")]
+#[error("{node} is not a member: start it with the address of a member as its seed")]
 pub struct UnknownMember {
     pub node: NodeId,
 }
@@ -93,7 +92,7 @@ impl Gossip {
         &self.list
     }
 
-    /// The suspicion that a member is down, from zero: infinite as long as it was never heard here.
+    /// The suspicion that a member is down, from zero: infinite until this node receives a heartbeat of it.
     pub fn phi(&self, node: NodeId, now: Moment) -> f64 {
         if node == self.options.node {
             return 0.0;
@@ -121,8 +120,8 @@ impl Gossip {
         }
     }
 
-    /// The profile that a member has published last, if its addresses count before configured ones. Those that it had
-    /// from `cluster.members` don't until it is heard: the operator may have changed that list since they were saved.
+    /// A member's last published profile, if its addresses override configured ones. Addresses from `cluster.members`
+    /// override only after a heartbeat: the operator may have changed that list since they were saved.
     pub fn addressed(&self, node: NodeId) -> Option<&Profile> {
         let profile = &self.list.get(node)?.published.as_ref()?.profile;
         (profile.own_bridge || self.beat(node).is_some()).then_some(profile)
@@ -138,7 +137,7 @@ impl Gossip {
         self.wakefulness.wake(now);
         self.rounds += 1;
         self.own.count += 1;
-        // A full list may have dropped some.
+        // A full list may have dropped members.
         let list = &self.list;
         self.heard.retain(|node, _| list.get(*node).is_some());
         let others = self
@@ -167,8 +166,7 @@ impl Gossip {
         versions.collect()
     }
 
-    /// Takes the heartbeats of a peer's digest. Returns the entries that the peer lacks, as many as one
-    /// message takes.
+    /// Records the heartbeats in a peer's digest. Returns the entries that the peer lacks, as many as fit one message.
     pub fn answer(
         &mut self,
         digest: &[MemberVersions],
@@ -183,7 +181,7 @@ impl Gossip {
         self.list.newer_than(digest, GOSSIP_LEN_MAX, random)
     }
 
-    /// Merges entries of a peer. Returns whether one was news.
+    /// Merges entries of a peer. Returns whether the list changed.
     pub fn merge(&mut self, members: Vec<Member>) -> bool {
         let mut news = false;
         for member in members {
@@ -195,7 +193,7 @@ impl Gossip {
         news
     }
 
-    /// Changes the state of a member for an operator. Nothing else does.
+    /// Applies an operator's command: the only way in which a member's state changes.
     pub fn change_state(&mut self, node: NodeId, state: MemberState) -> Result<(), UnknownMember> {
         let member = self.list.get(node).ok_or(UnknownMember { node })?;
         self.list.merge(member.next_state(state));
@@ -216,7 +214,7 @@ impl Gossip {
         self.list.merge(member);
     }
 
-    /// Publishes how far this node has come with the changes of the layout, if that is news.
+    /// Publishes this node's progress in layout changes, if it has changed.
     pub fn report(&mut self, progress: Progress) {
         let profile = self.options.profile.clone();
         if profile.progress != progress {
@@ -240,7 +238,7 @@ impl Gossip {
         }
     }
 
-    /// Notes the members that the layout has gone on without.
+    /// Records the members that the layout has force-removed.
     pub fn force_remove(&mut self, nodes: impl IntoIterator<Item = NodeId>) {
         self.list.force_remove(nodes);
     }

@@ -23,12 +23,12 @@ pub struct Beat {
     pub count: u64,
 }
 
-/// The heartbeats of one member as heard here.
+/// The heartbeats received from one member.
 #[derive(Clone, Debug)]
 pub struct Heartbeats {
     newest: Beat,
-    /// `None` as long as only the first beat is known: it may have come from a node that is down, through
-    /// a peer that still remembers it.
+    /// `None` while only the first beat is known: the member may be down, and a peer may merely have remembered that
+    /// beat.
     heard: Option<Duration>,
     intervals: VecDeque<Duration>,
     known: Duration,
@@ -49,7 +49,7 @@ impl Heartbeats {
         self.newest
     }
 
-    /// Records a heartbeat. A silence of more than `outage` is no interval: it would hide the next
+    /// Records a heartbeat. A silence longer than `outage` is not sampled as an interval: it would hide the next
     /// outage.
     pub fn hear(&mut self, beat: Beat, awake: Duration, outage: Duration) {
         if beat <= self.newest {
@@ -69,8 +69,7 @@ impl Heartbeats {
         }
     }
 
-    /// The suspicion that the member is down. `expected` stands for an interval as long as few are
-    /// known.
+    /// The suspicion that the member is down. `expected` is the assumed interval while few are measured.
     pub fn phi(&self, awake: Duration, expected: Duration) -> f64 {
         let Some(heard) = self.heard else {
             return f64::INFINITY;
@@ -78,8 +77,8 @@ impl Heartbeats {
         LOG10_E * awake.saturating_sub(heard).as_secs_f64() / self.mean(expected)
     }
 
-    /// The silence after the last heartbeat, and how long it has to go on until the suspicion is `phi`. Nothing if the
-    /// member was never heard, or is silent for longer.
+    /// The silence since the last heartbeat, and the time left until the suspicion reaches `phi`. `None` if the member
+    /// was never heard, or the suspicion is past `phi`.
     pub fn silence_until(&self, phi: f64, awake: Duration, expected: Duration) -> Option<Silence> {
         let lasts = awake.saturating_sub(self.heard?);
         let most = Duration::from_secs_f64(phi * self.mean(expected) / LOG10_E);

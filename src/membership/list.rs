@@ -20,8 +20,8 @@ use crate::node::NodeId;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberList {
     members: BTreeMap<NodeId, Member>,
-    /// Those that the layout has gone on without. Nodes don't exchange them: two halves of a cluster may have given up
-    /// each other, and a node that knows both must not tell one of them that it is lost.
+    /// The members that the layout has force-removed. They are not gossiped: two halves of a cluster may have
+    /// force-removed each other, and a node that knows both must not tell either half that it is removed.
     force_removed: BTreeSet<NodeId>,
 }
 
@@ -44,12 +44,11 @@ impl MemberList {
         encode(&self.iter().collect::<Vec<_>>())
     }
 
-    /// The members of a stored form.
+    /// Decodes a stored member list.
     pub fn parse(stored: &[u8]) -> Result<Vec<Member>, DecodeError> {
         decode(Kind(0), stored)
     }
 
-    /// The entry of a node.
     pub fn get(&self, node: NodeId) -> Option<&Member> {
         self.members.get(&node)
     }
@@ -66,18 +65,18 @@ impl MemberList {
         members.filter(|member| !self.is_lost(member.node))
     }
 
-    /// Whether an operator has declared a node lost: it comes back no more, nor does anything that it alone has.
+    /// Whether a node was force-removed: it never returns, nor do the writes that only it has.
     pub fn is_lost(&self, node: NodeId) -> bool {
         let removed = |member: &Member| member.command.state == MemberState::Removed;
         self.force_removed.contains(&node) || self.get(node).is_some_and(removed)
     }
 
-    /// Notes the members that the layout has gone on without.
+    /// Records the members that the layout has force-removed.
     pub fn force_remove(&mut self, nodes: impl IntoIterator<Item = NodeId>) {
         self.force_removed.extend(nodes);
     }
 
-    /// Merges an entry. Returns whether it was news.
+    /// Merges an entry. Returns whether the list changed.
     pub fn merge(&mut self, member: Member) -> bool {
         let node = member.node;
         let news = match self.members.get_mut(&node) {
@@ -94,9 +93,8 @@ impl MemberList {
         news && self.members.contains_key(&node)
     }
 
-    /// Entries that are newer here than in a digest, which is sorted by id, up to `budget` bytes. They
-    /// start at a random place, so that each gets its turn. One over the budget travels alone, and holds up
-    /// no others.
+    /// Entries that are newer than in `digest` (sorted by id), up to `budget` bytes. They start at a random position,
+    /// so that no entry starves. An entry over the budget is sent alone, and delays no others.
     pub fn newer_than(&self, digest: &[MemberVersions], budget: usize, random: u64) -> Vec<Member> {
         let is_newer = |own: &&Member| {
             let known = digest.binary_search_by_key(&own.node, |known| known.node);

@@ -57,7 +57,7 @@ impl Member {
         self.command.settings.capacity.or(published).unwrap_or(1)
     }
 
-    /// The zone that fails as a whole; empty if there is one only.
+    /// Its failure domain; empty if there is only one zone.
     pub fn zone(&self) -> &str {
         let published = self.published.as_ref().map(|own| &own.profile.zone);
         let zone = self.command.settings.zone.as_ref().or(published);
@@ -76,7 +76,7 @@ impl Member {
         }
     }
 
-    /// The same with another state. Only a member that stays active remains the successor of another one.
+    /// The same member with another state. It keeps `replaces` only if it stays active.
     #[must_use]
     pub fn next_state(&self, state: MemberState) -> Self {
         let mut next = self.next_command();
@@ -92,24 +92,22 @@ impl Member {
 /// texts.
 const NUMBERS_LEN: usize = 180;
 
-/// The latest command of an operator on a member. Of two concurrent ones, the state further on wins. A removed member
-/// stays so whatever others command: its writes may be given up already.
+/// An operator's latest command on a member. Of two concurrent commands, the later state wins. Removal wins over every
+/// other command: the member's writes may be abandoned already.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StateCommand {
     /// The number of commands on this member, this one included.
     pub number: u64,
-    /// The state since then.
     pub state: MemberState,
-    /// The settings since then.
     pub settings: MemberSettings,
 }
 
-/// What operators have decided on a member beside its state.
+/// The settings that operators have given a member.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct MemberSettings {
-    /// The capacity that counts instead of the published one.
+    /// Overrides the published capacity.
     pub capacity: Option<u32>,
-    /// The zone that counts instead of the published one.
+    /// Overrides the published zone.
     pub zone: Option<String>,
     /// The member whose partitions it takes over when it joins.
     pub replaces: Option<NodeId>,
@@ -157,16 +155,16 @@ pub struct Profile {
     pub client: String,
     /// Its address for nodes.
     pub bridge: String,
-    /// Whether the node was told `bridge` beside the list of founding members, which has none or an older one: then
-    /// it counts, whatever other nodes have configured.
+    /// Whether `bridge` comes from `node.bridge`, and `cluster.members` has no address or an older one. It then
+    /// overrides the address that other nodes have configured.
     pub own_bridge: bool,
-    /// The zone that fails as a whole, such as a rack; empty if there is one zone only.
+    /// Its failure domain, such as a rack; empty if there is only one zone.
     pub zone: String,
     /// Its share of the data, relative to the other members.
     pub capacity: u32,
-    /// How far it has come with the changes of the layout.
+    /// Its progress in layout changes.
     pub progress: Progress,
-    /// Its disk when that last passed a watermark; `None` above the highest.
+    /// Its disk usage when it last passed a watermark; `None` above the highest.
     pub low_disk: Option<DiskUsage>,
 }
 
@@ -200,7 +198,7 @@ impl Life {
         }
     }
 
-    /// The life of this process after it has met another one of its node: unchanged if that is older.
+    /// The life of this process after it has seen another life of its node: unchanged if `other` is older.
     #[must_use]
     pub fn after(self, other: Self) -> Self {
         if other.incarnation == self.incarnation || other < self {

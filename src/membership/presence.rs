@@ -1,8 +1,8 @@
-//! Whether a member is down, as an operator needs to know who gives it up.
+//! Whether a member is down: the precondition for force-removing it.
 
 use std::time::Duration;
 
-/// The suspicion from which a member counts as down: of 100 million silences as long as this one, one is no outage.
+/// The suspicion from which a member counts as down: one false positive in 100 million such silences.
 pub const PHI_DOWN: f64 = 8.0;
 
 /// What a node knows of a member.
@@ -10,16 +10,16 @@ pub const PHI_DOWN: f64 = 8.0;
 pub enum Presence {
     /// It replies.
     Up,
-    /// It does not reply to this node, and was heard of lately: it may be slow or cut off.
+    /// It does not reply to this node, but has a recent heartbeat: it may be slow or partitioned.
     Silent(Silence),
-    /// Nothing was heard of it for long.
+    /// Its suspicion has reached [`PHI_DOWN`].
     Down,
 }
 
 /// A silence that may still end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Silence {
-    /// The time since any node has heard of the member.
+    /// The time since the member's last heartbeat.
     pub lasts: Duration,
     /// The time until it counts as down.
     pub left: Duration,

@@ -1,7 +1,7 @@
 //! The time in which this node was awake.
 //!
-//! After a pause of its own, such as a suspended machine, a node has heard nothing for long, and its peers
-//! are not to blame. Their silence is measured in time in which this node was awake.
+//! After a local pause, such as a suspended machine, a node has received no heartbeats for a long time although its
+//! peers are up. So their silence is measured in time in which this node was awake.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The trees of a shard.
+//! The Merkle trees of a shard.
 
 use std::hint::black_box;
 
@@ -18,11 +18,11 @@ const ENTRY_LEN: usize = 26;
 /// The record that a write replaces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Replaced {
-    /// There was none.
+    /// The key had no record.
     Nothing,
-    /// One with this digest.
+    /// A record with this digest.
     Record(Digest),
-    /// One that could not be read: the sum of its leaf is unknown from now on.
+    /// An unreadable record: the sum of its leaf is unknown from now on.
     Unreadable,
 }
 
@@ -55,7 +55,7 @@ impl Forest {
         black_box(leaves.fold(0, |all, leaf| all ^ leaf.records));
     }
 
-    /// Replaces the record of a key; `new` is nothing if it goes.
+    /// Replaces the record of a key; `new` is `None` if the record is removed.
     pub fn replace(&mut self, key: &StoredKey, old: Replaced, new: Option<Digest>) {
         let (slice, hash) = (key.slice(), key.hash());
         let leaf = leaf_of(hash, self.partition_bits);
@@ -91,7 +91,7 @@ impl Forest {
         self.changed.clear();
     }
 
-    /// Notes that the leaves from a partition on can't be read.
+    /// Notes that the leaves of this partition and all later partitions can't be read.
     pub(super) fn forget_from(&mut self, partition: PartitionId) {
         self.unreadable = Some(partition);
     }
@@ -110,13 +110,13 @@ impl Forest {
         }
     }
 
-    /// The sum of the leaf of a key; nothing if it is unknown.
+    /// The sum of the leaf of a key; `None` if it is unknown.
     pub fn leaf_sum(&self, key: &StoredKey) -> Option<LeafSum> {
         let leaf = TreeNode::leaf(key.slice(), leaf_of(key.hash(), self.partition_bits));
         self.sum(leaf).map(|sum| LeafSum(sum.short()))
     }
 
-    /// The sum of a node; nothing if it is unknown.
+    /// The sum of a tree node; `None` if it is unknown.
     pub fn sum(&self, node: TreeNode) -> Option<Sum> {
         let unreadable = self.unreadable;
         if unreadable.is_some_and(|first| node.slice.partition >= first) {

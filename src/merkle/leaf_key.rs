@@ -16,7 +16,7 @@ const TAG: u8 = 1;
 
 const LEN: usize = 6;
 
-/// Names a leaf of the tree of a slice.
+/// The key of a leaf in the tree of a slice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LeafKey {
     pub slice: SliceId,
@@ -49,7 +49,7 @@ impl LeafKey {
         (leaf < LEAVES).then_some(Self { slice, leaf })
     }
 
-    /// A key behind all entries of the family.
+    /// A key after all entries of the family.
     pub(super) fn end() -> Bytes {
         Bytes::from_static(&[u8::MAX; LEN + 1])
     }

@@ -1,4 +1,4 @@
-//! The load of a shard's leaves at its start.
+//! Loads a shard's leaves at its start.
 
 use bytes::Bytes;
 
@@ -8,8 +8,8 @@ use crate::limits::LEAF_LOAD_BYTES_MAX;
 use crate::node::ShardId;
 use crate::store::{Family, Range, RangeRead, StoreError, successor};
 
-/// A load in progress. It reads the leaves of all shards and keeps its own: one range costs the store less
-/// than one for each partition, since its newest leaves are not sorted.
+/// Reads the leaves of all shards and keeps this shard's: one range read costs the store less than one for each
+/// partition, since the store's newest leaves are not sorted.
 #[derive(Debug)]
 pub struct LeafLoad {
     forest: Forest,
@@ -20,7 +20,7 @@ pub struct LeafLoad {
 }
 
 impl LeafLoad {
-    /// The load for one of `shards` shards, on a ring of `2^partition_bits` partitions.
+    /// Loads for one of `shards` shards, on a ring of `2^partition_bits` partitions.
     pub fn new(partition_bits: u8, shard: ShardId, shards: u16) -> Self {
         Self {
             forest: Forest::new(partition_bits),
@@ -41,7 +41,7 @@ impl LeafLoad {
         }
     }
 
-    /// Takes the range. Returns the trees if it was the last one. Leaves that can't be read are unknown.
+    /// Takes a range. Returns the trees after the last range. The sums of unreadable leaves are unknown.
     pub fn loaded(&mut self, read: Result<RangeRead, StoreError>) -> Option<Forest> {
         let Ok(read) = read else {
             let next =

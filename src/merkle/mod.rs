@@ -1,4 +1,4 @@
-//! Merkle trees: which records two owners of a slice don't share (the paper, 4.7; REPLICATION.md, section 6).
+//! Merkle trees: they find the records in which two owners differ (the Dynamo paper, 4.7; REPLICATION.md, section 6).
 //!
 //! ```text
 //!   level 0   root    the whole slice, a range of key hashes
@@ -7,10 +7,9 @@
 //!         5   leaf    a 1024th of it: the sum of the fingerprints of its records
 //! ```
 //!
-//! Equal sums mean equal records. Since a sum changes by a subtraction and an addition, each write updates
-//! its leaf, and the leaf is written in the batch of the record: only a store that has lost synced writes
-//! builds its trees from the records.
-//! Only leaves are stored; the other sums are added up when a peer asks for them.
+//! Equal sums mean equal records. A sum changes by one subtraction and one addition, so each write updates its leaf, in
+//! the same batch as the record. Only a store that has lost synced writes builds its trees from the records. Only
+//! leaves are stored; the sums of inner nodes are added up when a peer asks for them.
 
 mod forest;
 mod leaf_key;

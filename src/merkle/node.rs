@@ -1,4 +1,4 @@
-//! The nodes of a tree, and the ranges of keys that they stand for.
+//! The nodes of a Merkle tree, and the key ranges that they cover.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -13,10 +13,10 @@ const BITS_PER_LEVEL: u8 = 2;
 /// The level of the leaves.
 const LEAF_LEVEL: u8 = 5;
 
-/// The children of an inner node.
+/// The number of children of an inner node.
 pub(crate) const CHILDREN: u16 = 1 << BITS_PER_LEVEL;
 
-/// The leaves of a tree: with 256 slices and a million keys each has four records.
+/// The number of leaves of a tree: with 256 slices and a million keys, each leaf has four records.
 pub(crate) const LEAVES: u16 = 1 << (BITS_PER_LEVEL * LEAF_LEVEL);
 
 /// A node of the tree of a slice.
@@ -25,12 +25,11 @@ pub struct TreeNode {
     pub slice: SliceId,
     /// The distance from the root.
     pub level: u8,
-    /// Its place among the nodes of its level.
+    /// The position among the tree nodes of its level.
     pub index: u16,
 }
 
 impl TreeNode {
-    /// The node of a whole slice.
     pub fn root(slice: SliceId) -> Self {
         let (level, index) = (0, 0);
         Self {
@@ -40,7 +39,6 @@ impl TreeNode {
         }
     }
 
-    /// The leaf of a slice with this number.
     pub fn leaf(slice: SliceId, index: u16) -> Self {
         let level = LEAF_LEVEL;
         Self {
@@ -50,17 +48,15 @@ impl TreeNode {
         }
     }
 
-    /// Whether it has no children.
     pub fn is_leaf(self) -> bool {
         self.level >= LEAF_LEVEL
     }
 
-    /// Whether there is such a node: a peer may send anything.
+    /// Whether level and index are in range: a peer may send anything.
     pub fn is_valid(self) -> bool {
         self.level <= LEAF_LEVEL && self.index < 1 << (BITS_PER_LEVEL * self.level)
     }
 
-    /// The node above it; nothing above a root.
     pub(crate) fn parent(self) -> Option<Self> {
         let level = self.level.checked_sub(1)?;
         Some(Self {
@@ -70,7 +66,7 @@ impl TreeNode {
         })
     }
 
-    /// Its children, in order; none of a leaf.
+    /// The children in order; a leaf has none.
     pub fn children(self) -> impl Iterator<Item = Self> {
         let children = if self.is_leaf() { 0 } else { CHILDREN };
         (0..children).map(move |child| Self {
@@ -80,7 +76,7 @@ impl TreeNode {
         })
     }
 
-    /// The leaves below it; a leaf is its own.
+    /// The leaves below this tree node; a leaf yields itself.
     pub(crate) fn as_leaves(self) -> impl Iterator<Item = Self> {
         let leaves = self.leaves();
         (0..LEAVES)
@@ -89,7 +85,7 @@ impl TreeNode {
             .map(move |leaf| Self::leaf(self.slice, leaf))
     }
 
-    /// The leaves below it, as a range of their numbers.
+    /// The leaves below this tree node, as a range of their numbers.
     pub(crate) fn leaves(self) -> std::ops::Range<usize> {
         let width = usize::from(LEAVES) >> (BITS_PER_LEVEL * self.level.min(LEAF_LEVEL));
         let first = usize::from(self.index) * width;
@@ -114,7 +110,7 @@ impl TreeNode {
         (first(self.index.into()), until)
     }
 
-    /// Whether all its keys come before those of another node.
+    /// Whether all its keys come before the keys of another tree node.
     pub(crate) fn is_before(self, other: Self) -> bool {
         (self.slice, self.leaves().end) <= (other.slice, other.leaves().start)
     }

@@ -1,4 +1,4 @@
-//! Leaves that are summed anew from the records, for a store whose families have lost different writes.
+//! Rebuilds the leaves from the records, for a store whose families have lost different writes.
 
 use std::collections::BTreeSet;
 
@@ -24,7 +24,7 @@ pub struct Recount {
 }
 
 impl Recount {
-    /// Removes the stored leaves up to the first damage: a replica loads none behind it.
+    /// Removes the stored leaves up to the first damage: a replica loads no leaf after that point.
     /// Fails with any other error of the store.
     pub fn new(
         partition_bits: u8,
@@ -67,8 +67,8 @@ impl Recount {
         Ok(())
     }
 
-    /// The batch of a store that has lost writes: it replaces all leaves, removes the clocks with these keys, and marks
-    /// the store for a rebuild. The stored mark may be among the lost writes, or be older.
+    /// The batch for a store that has lost writes: it replaces all leaves, removes the clocks with these keys, and sets
+    /// the store state to rebuilding. The saved store state may itself be lost or outdated.
     pub fn after_lost_writes(
         self,
         clocks: impl Iterator<Item = Bytes>,

@@ -11,18 +11,17 @@ use crate::version::Digest;
 pub struct Fingerprint(u128);
 
 impl Fingerprint {
-    /// The fingerprint of a record.
     pub fn of(key: KeyHash, record: Digest) -> Self {
         Self(xxh3_128_with_seed(&record.0, key.0))
     }
 
-    /// Half of it, which is enough among the records of one leaf.
+    /// Half of the fingerprint, which is enough to tell the records of one leaf apart.
     pub fn short(self) -> u64 {
         self.0 as u64
     }
 }
 
-/// The sum of a key's leaf, as peers compare it.
+/// The sum of a key's leaf, in the short form that peers exchange.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeafSum(pub u64);
 
@@ -32,24 +31,21 @@ const LEN: usize = 20;
 /// The sum of the fingerprints of some records (modulo 2^128), and their number.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Sum {
-    // Two halves, since a whole would align the sum to 32 bytes, and a node holds 260 000 of them.
+    // Two halves, since a `u128` would pad the struct to 32 bytes, and a node holds 260 000 sums.
     high: u64,
     low: u64,
-    /// The number of records.
     pub records: u32,
 }
 
 impl Sum {
-    /// The sum of no records, as peers compare it.
+    /// The short sum of no records.
     pub const EMPTY: u64 = 0;
 
-    /// Adds a record.
     pub fn add(&mut self, fingerprint: Fingerprint) {
         self.set(self.hash().wrapping_add(fingerprint.0));
         self.records = self.records.wrapping_add(1);
     }
 
-    /// Removes a record.
     pub fn remove(&mut self, fingerprint: Fingerprint) {
         self.set(self.hash().wrapping_sub(fingerprint.0));
         self.records = self.records.wrapping_sub(1);
@@ -61,7 +57,7 @@ impl Sum {
         self.records = self.records.wrapping_add(other.records);
     }
 
-    /// The sum as peers compare it.
+    /// The short form of the sum, which peers exchange.
     pub fn short(self) -> u64 {
         // Both halves, so that each bit of the fingerprints counts.
         self.high ^ self.low.rotate_left(32)
@@ -76,7 +72,6 @@ impl Sum {
         bytes
     }
 
-    /// Reads a stored form.
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let (high, rest) = bytes.split_first_chunk()?;
         let (low, records) = rest.split_first_chunk()?;

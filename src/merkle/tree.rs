@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use super::node::{LEAVES, TreeNode};
 use super::{Fingerprint, Sum};
 
-/// The sums of the leaves. Those of the other nodes are added up when they are read: that takes a
-/// microsecond, and a write would pay for five of them.
+/// The sums of the leaves. The sums of inner nodes are added up when they are read: that takes a microsecond, and
+/// otherwise each write would have to update five of them.
 #[derive(Clone, Debug)]
 pub(super) struct SliceTree {
     leaves: Vec<Sum>,
@@ -41,7 +41,7 @@ impl SliceTree {
         }
     }
 
-    /// Sets the sum of a leaf; nothing if it is unknown.
+    /// Sets the sum of a leaf; `None` means unknown.
     pub(super) fn set(&mut self, leaf: u16, sum: Option<Sum>) {
         match sum {
             Some(_) => self.unknown.remove(&leaf),
@@ -52,7 +52,7 @@ impl SliceTree {
         }
     }
 
-    /// The sum of a node; nothing if one of its leaves is unknown.
+    /// The sum of a tree node; `None` if one of its leaves is unknown.
     pub(super) fn sum(&self, node: TreeNode) -> Option<Sum> {
         let range = node.leaves();
         let first_unknown = self.unknown.range(range.start as u16..).next();

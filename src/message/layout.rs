@@ -12,65 +12,64 @@ use crate::time::WallTime;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LayoutPull;
 
-/// Tells a node of a new layout, before others hear of it by gossip.
+/// Announces a new layout to a node, ahead of gossip.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LayoutPush {
     pub state: LayoutState,
 }
 
-/// Asks a member to propose the next epoch for a node that is none. The reply is the one that they agree on.
+/// Asks a member to propose the next epoch on behalf of a non-member. The reply is the epoch that Paxos chose.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LayoutPropose {
     pub epoch: Epoch,
 }
 
-/// Hands the command of an operator to the member that checks all removals, one after the other.
+/// Forwards an operator's force-removal to the member that serializes all removals.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LayoutRemove {
     pub node: NodeId,
     pub removal: Removal,
-    /// The time of the cluster when it was sent: one that arrives after its deadline is refused.
+    /// The cluster time when it was sent: a command that arrives after its deadline is refused.
     pub sent: WallTime,
 }
 
-/// How a lost member is given up.
+/// How a lost member is force-removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Removal {
     /// Only if other members have copies of all its keys.
     Plain,
-    /// Also with the last copy of some keys.
+    /// Even if it has the last copy of some keys.
     WithData,
-    /// Like the first, and a new node takes over its partitions.
+    /// Like `Plain`, and a new node takes over its partitions.
     Replace { new: NodeId },
 }
 
-/// Asks a member of the epoch before for its promise to accept nothing older than a ballot.
+/// Paxos prepare: asks a member of the previous epoch to promise to accept nothing older than a ballot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LayoutPrepare {
-    /// The turn of the layout before.
+    /// The revision of the previous layout.
     pub after: Revision,
     pub ballot: Ballot,
 }
 
-/// Asks it to accept the next epoch.
+/// Paxos accept: asks a member of the previous epoch to accept the next one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LayoutAccept {
     pub epoch: Epoch,
     pub ballot: Ballot,
 }
 
-/// Asks an old member to cancel a change. It replies with its layout, or with nothing if it has confirmed the change.
+/// Asks an old member to cancel a layout change. It replies with its layout, or `None` if it has confirmed the change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CancelVote {
     /// The epoch that the change leads to.
     pub epoch: u64,
 }
 
-/// Requests what a commit has to know of a node.
+/// Requests a node's links and disk usage, for the checks before a commit.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReadinessQuery;
 
-/// The reply to [`ReadinessQuery`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Readiness {
     /// The peers to which the node has a link that is up.

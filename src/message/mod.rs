@@ -1,4 +1,4 @@
-//! The messages between nodes. Their rows of the table, and the messages of clients, are in `wire/message/`.
+//! The messages between nodes. The message table and the client messages are in `wire/message/`.
 
 pub mod clock;
 pub mod layout;

@@ -1,4 +1,4 @@
-//! Messages between nodes: batches of the hot path, forwarded requests, agreement on buckets.
+//! Messages between nodes: batches of the hot path, forwarded requests, listings and hinted handoff.
 //!
 //! Every item of a batch carries its operation id, and replies are lists of ids: one reply may cover
 //! items of several batches.
@@ -26,7 +26,7 @@ pub struct Address {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaPut {
     pub view: View,
-    /// The time of the cluster when it was sent: a record that arrives too late is not stored.
+    /// The cluster time when it was sent: a record that arrives too late is not stored.
     pub sent: WallTime,
     pub items: Vec<ReplicaPutItem>,
 }
@@ -36,7 +36,6 @@ pub struct ReplicaPut {
 pub struct ReplicaPutItem {
     /// Id that the reply repeats.
     pub operation: OperationId,
-    /// Bucket and key.
     pub address: Address,
     pub record: Bytes,
     /// True if the reply has to wait for the disk, whatever the bucket's durability.
@@ -55,9 +54,9 @@ pub struct ReplicaStored {
     pub view: View,
     /// Items that are stored as durably as requested.
     pub stored: Vec<OperationId>,
-    /// Items that are not, with the errors.
+    /// Items that are not stored, with their errors.
     pub failed: Vec<(OperationId, ReplicaError)>,
-    /// Items that have lost to a last-writer-wins version with this stamp. Their outcome is in this reply or a later one.
+    /// Items that lost to a last-writer-wins version with this stamp. Their outcome is in this reply or a later one.
     pub outranked: Vec<(OperationId, Stamp)>,
 }
 
@@ -73,7 +72,6 @@ pub struct ReplicaGet {
 pub struct ReplicaGetItem {
     /// Id that the reply repeats.
     pub operation: OperationId,
-    /// Bucket and key.
     pub address: Address,
     /// The coordinator's record: a replica with the same one replies `Same`.
     pub summary: Option<Summary>,
@@ -92,7 +90,7 @@ pub struct ReplicaGot {
 /// Client requests for another node to coordinate. They are never forwarded again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Forward {
-    /// The time of the cluster when it was sent: a write that arrives after its deadline is refused.
+    /// The cluster time when it was sent: a write that arrives after its deadline is refused.
     pub sent: WallTime,
     pub items: Vec<ForwardItem>,
 }
@@ -149,15 +147,15 @@ pub struct ReplicaListed {
     pub through: Bytes,
 }
 
-/// Requests the next records that an owner has missed. The receiver delivers them with [`ReplicaPut`]s
-/// of its own before it replies.
+/// Hinted handoff: requests the next records that an owner has missed. The receiver delivers them with its own
+/// [`ReplicaPut`]s before it replies.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HintPull {
     /// The owner, which sends the request.
     pub owner: NodeId,
     /// Hint after which to start, as the last reply named it; empty: the first.
     pub after: Bytes,
-    /// The owner's answered and slow client requests since its start: deliveries yield to them.
+    /// The owner's answered and slow client requests since its start, by which deliveries are throttled.
     pub requests: (u64, u64),
 }
 
@@ -166,7 +164,7 @@ pub struct HintPull {
 pub struct HintsPulled {
     /// Records that were sent to the owner.
     pub tried: u32,
-    /// Those that it has synced.
+    /// Records that the owner has synced.
     pub delivered: u32,
     /// The last hint that was tried; empty: there are no more.
     pub through: Bytes,

@@ -1,5 +1,5 @@
-//! Messages of anti-entropy: an owner compares its trees with those of another, and pulls the records that
-//! it lacks.
+//! Messages of anti-entropy: in an exchange, an owner compares its Merkle trees with those of a peer, and pulls the
+//! records that it lacks.
 //!
 //! Sums are halves of [`Sum`](crate::merkle::Sum)s; `None` is unknown and differs from everything.
 
@@ -20,10 +20,10 @@ use crate::version::Origin;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TreeRoots {
     pub owner: NodeId,
-    /// The age of the sender's store; nothing while it may lack writes.
+    /// The age of the sender's store; `None` while it may lack writes.
     pub age: Option<StoreAge>,
-    /// The time of the receiver up to which the sender has everything that it had: marks for the sender from
-    /// before it go.
+    /// The sender has every record that the receiver had at this time, by the receiver's clock. The receiver clears the
+    /// sender's dirty slices from before that time.
     pub complete_as_of: Option<WallTime>,
 }
 
@@ -43,21 +43,21 @@ pub struct TreeRootsRead {
     pub origins_digest: u64,
     /// The origins of the next dots of its shards.
     pub origins: Vec<Origin>,
-    /// The clocks of the slices, each once: most slices of a node have the same.
+    /// The distinct slice clocks: most slices of a node have the same clock.
     pub clocks: Vec<SliceClock>,
-    /// Slices, their sums, and the number of their clock in the list.
+    /// Slices, their sums, and their indexes into `clocks`.
     pub slices: Vec<(SliceId, Option<SliceSum>, u16)>,
-    /// Slices of the sender for which this node has records in place of an owner.
+    /// Slices of the sender for which this node holds records as a fallback.
     pub stands_in: Vec<SliceId>,
 }
 
-/// Reads the sums of the children of inner nodes.
+/// Reads the sums of the children of inner tree nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TreeChildren {
     pub nodes: Vec<TreeNode>,
 }
 
-/// The sums of the children, in the order of the nodes.
+/// The sums of the children, in the order of the tree nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TreeChildrenRead {
     pub sums: Vec<Option<u64>>,
@@ -65,40 +65,40 @@ pub struct TreeChildrenRead {
     pub origins_digest: u64,
 }
 
-/// Reads the records of nodes that the sender lacks.
+/// Reads the records under tree nodes that the sender lacks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordsPull {
-    /// The nodes, in the order of their keys and without overlaps: else the reply is not whole.
+    /// The tree nodes, in key order and without overlaps: otherwise the reply is not whole.
     pub nodes: Vec<NodeContents>,
-    /// What the sender has processed, each clock once: the receiver holds back values that bring nothing new.
+    /// The sender's distinct slice clocks: the receiver holds back values that they cover.
     pub clocks: Vec<SliceClock>,
     /// Stored key after which to start, as the last reply named it; empty: the first.
     pub after: Bytes,
 }
 
-/// The records that the sender has of a node.
+/// The sender's records under one tree node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeContents {
     pub node: TreeNode,
-    /// The second half of each record's fingerprint: eight bytes, big-endian, in ascending order. Those of which the
-    /// clock says enough are left out.
+    /// The second half of each record's fingerprint: eight bytes, big-endian, in ascending order. Records that the
+    /// slice clock describes sufficiently are omitted.
     pub fingerprints: Bytes,
-    /// The sums of all of them, in place of a long list.
+    /// The sums of all fingerprints, in place of a long list.
     pub sums: Option<SetSums>,
-    /// The number of the clock of its slice in the list; nothing if every value is wanted.
+    /// The index of its slice's clock in `clocks`; `None` if every value is wanted.
     pub clock: Option<u16>,
 }
 
-/// Reads the clocks of the slices that the receiver owns. The sender has records of some of them, and owns them no more.
+/// Reads the clocks of the receiver's slices, for cleanup: the sender has records of slices that it no longer owns.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SliceClocksQuery;
 
-/// What an owner has processed durably.
+/// The slice clocks of an owner: the dots that it has processed durably.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SliceClocksRead {
-    /// The clocks, each once.
+    /// The distinct clocks.
     pub clocks: Vec<SliceClock>,
-    /// The slices, and the number of their clock in the list.
+    /// The slices, and their indexes into `clocks`.
     pub slices: Vec<(SliceId, u16)>,
 }
 
@@ -107,20 +107,20 @@ pub struct SliceClocksRead {
 pub struct RecordsPulled {
     /// Stored keys and encoded records.
     pub records: Vec<(Bytes, Bytes)>,
-    /// Stored key up to which this reply is complete; empty: the end of the last node.
+    /// Stored key up to which this reply is complete; empty: the end of the last tree node.
     pub through: Bytes,
-    /// A bit for each fingerprint of the request, the first one the lowest: whether both have it.
+    /// A bit for each fingerprint of the request, lowest bit first: whether both sides have the record.
     pub common: Bytes,
-    /// For each node with sums that this reply covers, the fingerprint that the sender of the request alone has, as
-    /// [`SetSums::residue`] gives it; 0 if there is none. Nothing if the two nodes differ in more: then the receiver
-    /// has to name its fingerprints.
+    /// For each tree node with sums that this reply covers: the fingerprint that only the requester has, from
+    /// [`SetSums::residue`], or 0 if there is none. `None` if the two sides differ in more: the requester then has to
+    /// list its fingerprints.
     pub summed: Vec<Option<u64>>,
-    /// Whether there are other values, all of which the sender has processed.
+    /// Whether values were held back because the requester has processed them.
     pub holds_back: bool,
     /// False if a record could not be read.
     pub is_whole: bool,
-    /// The requests of clients that the node has answered since its start, and the slow ones among them: a node that
-    /// joins has no clients yet, and yields to those of the node that it copies from.
+    /// The node's answered and slow client requests since its start: a bootstrapping node has no clients yet, and
+    /// throttles by the client load of its source.
     pub requests: (u64, u64),
     /// Changes when the node may have lost a record.
     pub origins_digest: u64,

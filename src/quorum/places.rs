@@ -1,6 +1,6 @@
 //! Sets of places in a preference list.
 
-/// The most places of one request: twice the most owners of a key.
+/// The most places of one request: twice the largest replication factor.
 pub const PLACES_MAX: u8 = 32;
 
 /// A set of places. A place is an index into the preference list of a key: the first n are those of the
@@ -17,12 +17,10 @@ impl Places {
         Self((1 << n) - 1)
     }
 
-    /// Whether the place is in the set.
     pub fn contains(self, place: usize) -> bool {
         self.0 & bit(place) != 0
     }
 
-    /// Adds a place.
     pub fn insert(&mut self, place: usize) {
         self.0 |= bit(place);
     }
@@ -52,12 +50,10 @@ impl Places {
         Self(self.0 & !other.0)
     }
 
-    /// The number of places.
     pub fn len(self) -> u8 {
         u8::try_from(self.0.count_ones()).unwrap_or(PLACES_MAX)
     }
 
-    /// Whether there are none.
     pub fn is_empty(self) -> bool {
         self.0 == 0
     }

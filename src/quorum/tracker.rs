@@ -1,8 +1,8 @@
 //! The replies of one request, counted by place (REPLICATION.md, section 3, 6).
 //!
-//! An owner and the fallback that stands in for it are one place. While the layout changes, a request
-//! needs its quorum among the places of the old owners and among those of the new ones; a place of
-//! both counts for both. A quorum by zones needs a majority in each of some sets of places as well.
+//! An owner and the fallback that stands in for it are one place. During a layout change, a request needs a quorum
+//! among the old owners and a quorum among the new owners; a place in both sets counts for both. A zone quorum also
+//! needs a majority in each required zone.
 
 use super::places::Places;
 use super::zones::Majority;
@@ -24,7 +24,7 @@ pub enum Progress {
 pub struct Tally {
     /// Places that must acknowledge.
     pub required: u8,
-    /// Places that have.
+    /// Places that have acknowledged.
     pub acknowledged: u8,
     /// Places that have failed.
     pub failed: u8,
@@ -41,7 +41,7 @@ pub struct Tracker {
     awaited: Places,
     owners: OwnerSet,
     joint: Option<OwnerSet>,
-    /// Sets that need a majority of owners each; none if the quorum is a number.
+    /// Sets that each need a majority of owners; empty if the quorum is a number.
     zones: Vec<OwnerSet>,
 }
 
@@ -49,12 +49,12 @@ pub struct Tracker {
 struct OwnerSet {
     places: Places,
     required: u8,
-    /// How many of these an owner has to send itself.
+    /// How many of the required acknowledgements must come from owners rather than fallbacks.
     by_owners: u8,
 }
 
 impl OwnerSet {
-    /// Fewer places than required are needed all: a small cluster has no more. Without places there is no quorum.
+    /// With fewer places than required, all are needed: a small cluster has no more. An empty set has no quorum.
     fn new(places: Places, required: u8) -> Self {
         Self {
             places,
@@ -78,7 +78,7 @@ impl Tracker {
         }
     }
 
-    /// Requires so many acknowledgements of owners themselves, in each owner set.
+    /// Requires `by_owners` acknowledgements from owners rather than fallbacks, in each owner set.
     #[must_use]
     pub fn of_owners(mut self, by_owners: u8) -> Self {
         let sets = std::iter::once(&mut self.owners).chain(&mut self.joint);
@@ -86,14 +86,14 @@ impl Tracker {
         self
     }
 
-    /// Adds the owners of the other layout of an open change, which need a quorum of their own.
+    /// Adds the owners of the other epoch during a layout change. They need a quorum of their own.
     #[must_use]
     pub fn joined_by(mut self, places: Places, required: u8) -> Self {
         self.joint = Some(OwnerSet::new(places, required));
         self
     }
 
-    /// Requires these majorities as well, of owners themselves.
+    /// Also requires these majorities, in which fallbacks don't count.
     #[must_use]
     pub fn with_majorities(mut self, sets: impl IntoIterator<Item = Majority>) -> Self {
         let sets = sets.into_iter();
@@ -106,7 +106,7 @@ impl Tracker {
         self
     }
 
-    /// Counts a place as acknowledged by its owner, even if that had failed.
+    /// Counts a place as acknowledged by its owner, even if the owner had failed before.
     pub fn acknowledge(&mut self, place: usize) {
         self.acknowledged.insert(place);
         self.failed.remove(place);
@@ -168,7 +168,7 @@ impl Tracker {
         sets.fold(Places::default(), |all, owners| all.or(owners.places))
     }
 
-    /// The places among which too few reply even if all of these do; none if the quorum is met then.
+    /// The places of the owner sets that miss their quorum even if all `expected` places reply; empty if none does.
     pub fn lacking(&self, expected: Places) -> Places {
         let (held, own) = (self.covered().or(expected), self.acknowledged.or(expected));
         let lacking = self.sets().filter(|owners| {
@@ -195,7 +195,7 @@ impl Tracker {
         progress
     }
 
-    /// The numbers that lack most acknowledgements.
+    /// The tally of the quorum condition that lacks the most acknowledgements.
     pub fn tally(&self) -> Tally {
         let missing = |tally: &Tally| tally.required.saturating_sub(tally.acknowledged);
         let tallies = self.tallies().map(|(_, tally)| tally);

@@ -3,29 +3,28 @@
 use super::{Places, QuorumKind, majority};
 use crate::failpoints::{self, PlantedBug};
 
-/// Which places are in which zone, as one node sees them. A request that counts by number knows its own zone at most.
+/// The places of each zone, from the perspective of one node. For a numeric quorum, at most `own` is filled in.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Zones {
     /// The places in the zone of that node.
     pub own: Places,
-    /// Those in each other zone. Owners that leave with the first layout that has zones are in none.
+    /// The places of each other zone. Owners that the first layout with zones decommissions are in no zone.
     pub others: Vec<Places>,
-    /// Places behind the owners for those that are lost for good: nobody asks them, but earlier majorities may have
-    /// counted them.
+    /// Places for force-removed owners, after the other owners' places. They get no requests, but earlier majorities
+    /// may have counted them.
     pub lost: Places,
 }
 
-/// So many of these places have to reply.
+/// A set of places, and how many of them must reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Majority {
     pub places: Places,
-    /// How many of them.
     pub required: u8,
 }
 
 impl Majority {
-    /// A majority of all, or every one that is left if these are fewer: so it has what any of them has of an earlier
-    /// majority.
+    /// A majority of `all`, or all remaining places if they are fewer. So it includes every write of an earlier
+    /// majority that a remaining owner holds.
     fn of(all: Places, lost: Places) -> Self {
         let places = all.without(lost);
         Self {
@@ -36,20 +35,21 @@ impl Majority {
 }
 
 impl Zones {
-    /// These places, those in the own zone first.
+    /// Iterates over `places`, starting with the local zone.
     pub fn nearest_first(&self, places: Places) -> impl Iterator<Item = usize> + use<> {
         let near = places.and(self.own);
         near.iter().chain(places.without(near).iter())
     }
 
-    /// The owners that reads ask, and those that they would ask if they were not lost.
+    /// The owners that reads ask, plus the force-removed owners.
     pub fn with_lost(&self, readers: Places) -> Places {
         readers.or(self.lost)
     }
 
     /// The majorities among these places that a quorum needs; none if it is a number.
     ///
-    /// Where the own zone has no owner, all are one set: it meets each `each`, and each quorum of its own kind.
+    /// If the local zone has no owner, all places form one set: its majority intersects every `each` quorum, and every
+    /// other such majority.
     pub fn majorities(&self, kind: QuorumKind, places: Places) -> Vec<Majority> {
         let is_left = |zone: &Places| !zone.without(self.lost).is_empty();
         let own = self.own.and(places);
@@ -64,7 +64,7 @@ impl Zones {
                 let others = self.others.iter().map(|zone| zone.and(places));
                 let zones = std::iter::once(own).chain(others);
                 let in_zones = zones.clone().fold(Places::default(), Places::or);
-                // Those in no zone could be a majority of all, which has to meet this quorum.
+                // Owners without a zone could form a majority of all places, which must intersect this quorum.
                 let all = (in_zones != places).then_some(places);
                 zones.filter(is_left).chain(all).collect()
             }

@@ -1,4 +1,4 @@
-//! The records of a node, as read from the store.
+//! The local records below a tree node, as read from the store.
 
 use std::sync::Arc;
 
@@ -11,50 +11,50 @@ use crate::merkle::{Fingerprint, TreeNode};
 use crate::store::{Family, Range, RangeRead, StoredKey, successor};
 use crate::version::Record;
 
-/// The fewest fingerprints that are summed: fewer take no more bytes than the sums.
+/// The fewest fingerprints that are sent as sums: a shorter list takes no more bytes than the sums.
 const SUMMED_MIN: usize = 3;
 
-/// The most bytes of records that are summed: half of those that a peer reads at once, since it needs all of its own.
+/// The most bytes of records that are summed: half of one range read of the peer, which must read its whole leaf.
 const SUMMED_BYTES_MAX: usize = RANGE_BYTES_MAX / 8;
 
-/// A read of a node's records, range by range.
+/// Reads the records below a tree node, range by range.
 #[derive(Debug)]
 pub struct ContentsRead {
     node: TreeNode,
     partition_bits: u8,
-    /// What this node has processed, unless it wants every record.
+    /// The local slice clock; `None` if this node wants every record.
     own: Option<Arc<SliceClock>>,
-    /// Whether sums may stand for the fingerprints, where they take fewer bytes.
+    /// Whether sums may replace the fingerprints, where sums take fewer bytes.
     pub(super) sums: bool,
     /// The bytes of the records so far.
     bytes: usize,
-    /// What the peer has processed.
+    /// The peer's slice clock.
     theirs: Arc<SliceClock>,
     after: Bytes,
     fingerprints: Vec<u64>,
-    /// The fingerprints of which the own clock says enough.
+    /// The fingerprints of the records that the local clock implies.
     implied: Vec<u64>,
     doubtful: Vec<(u64, StoredKey)>,
     /// False if a record is corrupt.
     is_whole: bool,
 }
 
-/// The records of a node.
+/// The local records below a tree node, summarized for a pull.
 #[derive(Debug)]
 pub struct Contents {
     pub node: TreeNode,
-    /// Their fingerprints, in order, without those of which the clock says enough.
+    /// The sorted fingerprints, without the records that the clock implies.
     pub fingerprints: Vec<u64>,
-    /// The sums of all of them, which take the place of long lists.
+    /// The sums of all fingerprints, which replace a long list.
     pub sums: Option<SetSums>,
-    /// What this node has processed; nothing if it wants every record that it lacks.
+    /// The local slice clock; `None` if this node wants every record that it lacks.
     pub clock: Option<Arc<SliceClock>>,
-    /// Those with a write that the peer has processed: if it lacks the key, the write is obsolete.
+    /// The records with a write that the peer has processed: if the peer lacks the key, the write is obsolete.
     pub doubtful: Vec<(u64, StoredKey)>,
 }
 
 impl ContentsRead {
-    /// The read of a node's records, on a ring of `2^partition_bits` partitions, for a peer with this clock.
+    /// Reads a tree node, on a ring of `2^partition_bits` partitions, for a peer with the clock `theirs`.
     pub fn new(node: TreeNode, partition_bits: u8, theirs: Arc<SliceClock>) -> Self {
         Self {
             node,
@@ -71,7 +71,7 @@ impl ContentsRead {
         }
     }
 
-    /// Tells the peer so much of the records of this node, and spares it what this clock has processed.
+    /// Sets how much detail the peer gets. The peer need not send the records that the clock `own` implies.
     #[must_use]
     pub fn telling(self, detail: Detail, own: Arc<SliceClock>) -> Self {
         let own = (detail != Detail::Everything).then_some(own);
@@ -84,7 +84,7 @@ impl ContentsRead {
         range(self.node, self.partition_bits, &self.after)
     }
 
-    /// Takes the range. Returns the contents if it was the last one.
+    /// Takes a range. Returns the contents after the last range.
     pub fn read(&mut self, read: &RangeRead) -> Option<Contents> {
         for (key, record) in &read.entries {
             self.bytes += key.len() + record.len();
@@ -97,7 +97,7 @@ impl ContentsRead {
             self.after = last.clone();
             return None;
         }
-        // The clock may speak of what a corrupt record held.
+        // The clock may cover writes that were lost with a corrupt record.
         let clock = self.own.take().filter(|_| self.is_whole);
         if clock.is_none() {
             self.fingerprints.append(&mut self.implied);
@@ -131,7 +131,7 @@ impl ContentsRead {
     }
 }
 
-/// Fingerprints as a message has them.
+/// Encodes fingerprints for a message.
 pub(super) fn to_bytes(fingerprints: &[u64]) -> Bytes {
     let mut bytes = BytesMut::with_capacity(fingerprints.len() * 8);
     let fingerprints = fingerprints.iter();
@@ -139,7 +139,7 @@ pub(super) fn to_bytes(fingerprints: &[u64]) -> Bytes {
     bytes.freeze()
 }
 
-/// The records of a node behind a key.
+/// The key range of a tree node after the cursor `after`.
 pub(super) fn range(node: TreeNode, partition_bits: u8, after: &Bytes) -> Range {
     let (first, until) = node.range(partition_bits);
     Range {
@@ -151,7 +151,7 @@ pub(super) fn range(node: TreeNode, partition_bits: u8, after: &Bytes) -> Range 
     }
 }
 
-/// A key and the short fingerprint of its record; nothing for a corrupt one.
+/// A key and the short fingerprint of its record; `None` if either is corrupt.
 pub(super) fn fingerprint(key: &Bytes, record: &Bytes) -> Option<(StoredKey, u64)> {
     let key = StoredKey::parse(key.clone()).ok()?;
     let digest = Record::digest_of(record).ok()?;

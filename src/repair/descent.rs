@@ -1,4 +1,4 @@
-//! The way down from the roots that differ to the records that differ.
+//! The descent of the Merkle trees, from the roots that differ to the records that differ.
 
 use std::collections::BTreeSet;
 
@@ -8,66 +8,64 @@ use crate::merkle::node::{CHILDREN, LEAVES};
 use crate::merkle::{Sum, TreeNode};
 use crate::store::SliceId;
 
-/// Ranges of records whose read may time out one after the other: then the peer is overloaded, and the rest
-/// waits for the next comparison.
+/// After this many consecutive timeouts the peer counts as overloaded, and the rest waits for the next exchange.
 const TIMEOUTS_MAX: u32 = 8;
 
-/// The first level on which nodes are compared as a whole if one side has no record below them, as a new owner has not.
-/// The sums of all leaves of a slice take as many bytes as ten records of a kilobyte.
+/// From this level on, a subtree that is empty on one side (as on a new owner) is pulled whole, without its sums. The
+/// sums of all leaves of a slice take as many bytes as ten records of a kilobyte.
 const WHOLE_LEVEL: u8 = 3;
 
-/// The records of a slice from which its leaves are compared one by one, eight to a leaf: sums show a difference in a long
-/// leaf, and a parent would need all fingerprints.
+/// From this many records in a slice (eight a leaf) its leaves count as long, and are pulled one by one: sums show a
+/// difference in a long leaf, while a parent would need all fingerprints.
 const LONG_LEAVES_FROM: u32 = 8 * LEAVES as u32;
 
-/// Nodes that differ between this node and a peer, of which the deepest come first: so their number stays
-/// small, however many records differ.
+/// The tree nodes that differ between this node and a peer. The deepest come first, so the list stays short, however
+/// many records differ.
 #[derive(Clone, Debug, Default)]
 pub struct Descent {
     differing: Vec<TreeNode>,
-    /// Nodes whose records are compared one by one: leaves that could not be compared together, and nodes below which
-    /// nothing is known.
+    /// Tree nodes that are pulled one at a time: the leaves of a failed pull, and subtrees with unknown sums.
     alone: Vec<TreeNode>,
-    /// Leaves that could not be compared at all.
+    /// The number of leaves that could not be read.
     unread: u64,
     /// The slices of which this node may still lack a record.
     incomplete: BTreeSet<SliceId>,
-    /// Those of them of which it may lack a record that the peer can read.
+    /// The incomplete slices of which this node may lack a record that the peer can read.
     behind: BTreeSet<SliceId>,
-    /// Timeouts since the last range that was compared.
+    /// Timeouts since the last successful pull.
     timeouts: u32,
     /// The slices with long leaves.
     long: BTreeSet<SliceId>,
 }
 
-/// What the next nodes are.
+/// The next tree nodes to process.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Found {
     /// Inner nodes, whose children have to be compared.
     Inner(Vec<TreeNode>),
-    /// Nodes whose records have to be compared, in the order of their keys. They don't overlap.
+    /// Tree nodes whose records have to be pulled, in key order. They don't overlap.
     Records(Vec<TreeNode>),
-    /// There are no more.
+    /// The descent is done.
     Nothing,
 }
 
-/// How the comparison of some records has ended.
+/// The outcome of pulling the records of some tree nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ended {
-    /// This node has all that the peer had.
+    /// This node has every record that the peer had.
     Complete,
-    /// This node has all that the peer could read, and some of its records are corrupt.
+    /// This node has every record that the peer could read, but some of the peer's records are corrupt.
     Readable,
-    /// Some records could not be stored: the next comparison tries them again.
+    /// Some records could not be stored: the next exchange retries them.
     Partly,
-    /// One side could not read them.
+    /// One side could not read the records.
     Failed,
     /// The peer did not reply in time.
     TimedOut,
 }
 
 impl Descent {
-    /// A descent from those of the roots whose sums differ.
+    /// Starts at the roots whose sums differ.
     pub fn new(roots: &[TreeNode], here: &[Option<u64>], there: &[Option<u64>]) -> Self {
         let mut descent = Self::default();
         descent.add(roots.iter().copied(), here, there);
@@ -82,8 +80,8 @@ impl Descent {
         self
     }
 
-    /// Takes the end of the comparison of these nodes. Each leaf of nodes that have failed together is tried
-    /// for itself, so that one bad block holds up nothing else. Returns false if the peer is overloaded.
+    /// Takes the outcome of a pull. After a failure each leaf is retried alone, so that one bad block blocks no other
+    /// leaf. Returns false if the peer is overloaded.
     #[must_use]
     pub fn ended(&mut self, nodes: &[TreeNode], ended: Ended) -> bool {
         self.timeouts = match ended {
@@ -108,7 +106,7 @@ impl Descent {
         self.timeouts < TIMEOUTS_MAX
     }
 
-    /// Leaves the slices of differing roots for a later comparison. Returns their number.
+    /// Defers differing slices to a later exchange. Returns their number.
     pub(super) fn defer(&mut self, defers: impl Fn(SliceId) -> bool) -> u64 {
         let deferred: Vec<_> = self
             .differing
@@ -135,17 +133,16 @@ impl Descent {
         &self.behind
     }
 
-    /// Leaves that could not be compared.
+    /// The number of leaves that could not be read.
     pub fn unread(&self) -> u64 {
         self.unread
     }
 
-    /// Whether no node is left to compare.
     pub fn is_done(&self) -> bool {
         self.alone.is_empty() && self.differing.is_empty()
     }
 
-    /// Takes the next nodes, of leaves no more than `leaves_max`.
+    /// Takes the next tree nodes, with at most `leaves_max` leaves.
     pub fn next(&mut self, leaves_max: usize) -> Found {
         if let Some(leaf) = self.alone.pop() {
             return Found::Records(vec![leaf]);
@@ -157,7 +154,7 @@ impl Descent {
         }
     }
 
-    /// The place from which the last nodes, at most `max`, are all leaves or all inner ones.
+    /// The start of the last run of at most `max` tree nodes that are all leaves or all inner nodes.
     fn run_start(&self, max: usize) -> usize {
         let is_leaf = self.differing.last().map(|last| last.is_leaf());
         let last = self.differing.iter().rev().take(max);
@@ -165,8 +162,8 @@ impl Descent {
         self.differing.len() - same.count()
     }
 
-    /// Takes the last leaves. A step ends between two of the widest nodes that fit it, and reads no wider one: else the
-    /// next step would read the same records again.
+    /// Takes the last leaves. A step ends at a boundary of the widest subtrees that fit into it, and reads no wider
+    /// subtree: otherwise the next step would read the same records again.
     fn take_leaves(&mut self, max: usize) -> Vec<TreeNode> {
         let width = usize::from(CHILDREN).pow(max.ilog(CHILDREN.into()));
         let group = |node: &TreeNode| (node.slice, node.level, node.leaves().start / width);
@@ -178,8 +175,8 @@ impl Descent {
         gathered(self.differing.split_off(first), width, &self.long)
     }
 
-    /// Takes the sums of the children of inner nodes, here and at the peer; `None` is unknown, and so
-    /// differs. Returns false if the peer has sent too few or too many.
+    /// Compares the local and the peer's sums of the children of inner nodes; `None` is unknown, and counts as
+    /// different. Returns false if the peer has sent the wrong number of sums.
     #[must_use]
     pub fn compare(
         &mut self,
@@ -196,7 +193,7 @@ impl Descent {
         let children = usize::from(CHILDREN);
         let sums = here.chunks(children).zip(there.chunks(children));
         for (node, (here, there)) in nodes.iter().zip(sums) {
-            // As after the loss of a tree: a way down to each leaf would take thousands of requests.
+            // For example after the loss of a tree: descending to each leaf would take thousands of requests.
             match is_unknown(here) || is_unknown(there) {
                 true => self.alone.push(*node),
                 false => self.add(node.children(), here, there),
@@ -209,7 +206,7 @@ impl Descent {
         true
     }
 
-    /// Adds the nodes whose sums differ.
+    /// Adds the tree nodes whose sums differ.
     fn add(
         &mut self,
         nodes: impl Iterator<Item = TreeNode>,
@@ -219,7 +216,7 @@ impl Descent {
         for (node, (here, there)) in nodes.zip(here.iter().zip(there)) {
             let is_empty = [here, there].contains(&&Some(Sum::EMPTY));
             match here.is_none() || here != there {
-                // Every record below it differs, so its sums would show nothing.
+                // Every record of the subtree differs, so the sums of its children would show nothing.
                 true if is_empty && node.level >= WHOLE_LEVEL => {
                     self.differing.extend(node.as_leaves());
                 }
@@ -230,9 +227,9 @@ impl Descent {
     }
 }
 
-/// Replaces leaves by their parents where half of the siblings differ: one read of a parent is cheaper than
-/// one of each leaf, and the fingerprints of a few more records cost little, unless the leaves are long. No parent has
-/// more leaves than `width_max`.
+/// Replaces leaves by their parents where half of the siblings differ: one read of a parent is cheaper than one of each
+/// leaf, and the fingerprints of a few more records cost little, unless the leaves are long. No parent has more leaves
+/// than `width_max`.
 fn gathered(mut nodes: Vec<TreeNode>, width_max: usize, long: &BTreeSet<SliceId>) -> Vec<TreeNode> {
     nodes.sort_unstable();
     let mut done: Vec<TreeNode> = Vec::new();
@@ -256,7 +253,7 @@ fn gathered(mut nodes: Vec<TreeNode>, width_max: usize, long: &BTreeSet<SliceId>
         done.sort_unstable_by_key(|node| (node.slice, node.leaves().start, node.leaves().end));
         return done;
     }
-    // A node may lie within an ancestor that was taken for its other children.
+    // A tree node may lie within an ancestor that was chosen for its other children.
     done.dedup_by(|next, kept| !kept.is_before(*next));
     done
 }

@@ -1,5 +1,5 @@
-//! One direction of an exchange: a node pulls what a peer has, and then joins the clock that the peer had at the
-//! start (REPLICATION.md, section 5, rule b).
+//! An anti-entropy exchange: a node pulls the records that it lacks from one peer, and then joins the clocks that the
+//! peer had at the start (REPLICATION.md, section 5, rule b).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -43,47 +43,45 @@ impl TreeRootsRead {
     }
 }
 
-/// An exchange in progress.
 #[derive(Clone, Debug)]
 pub struct Exchange {
     /// The peer's time before it read its trees.
     pub as_of: WallTime,
-    /// Changes when the peer may have lost a record: then its records prove nothing of its clocks.
+    /// Changes when the peer may have lost a record: its records then no longer prove its clocks.
     pub origins_digest: u64,
-    /// The way down to the records that differ.
     pub descent: Descent,
-    /// The origins of this node's shards: another one may have lost a record since.
+    /// The origins of this node's shards. A change means that a shard may have lost a record.
     pub own_origins: Vec<Origin>,
-    /// Whether the peer has first written its queued records, as it does for a store that rebuilds.
+    /// Whether the peer has first written its queued records, as it does for a rebuilding store.
     pub includes_queued: bool,
     origins: Vec<Origin>,
     own: SliceClocks,
     clocks: SliceClocks,
-    /// The records of both nodes by slice.
+    /// The record counts of this node and of the peer, by slice.
     records: BTreeMap<SliceId, (u32, u32)>,
-    /// The records of this node in all its slices.
+    /// The record counts of all slices of this node.
     own_records: BTreeMap<SliceId, u32>,
     stands_in: BTreeSet<SliceId>,
     knows_all: bool,
     source: (RebuildState, View),
 }
 
-/// What an exchange has shown.
+/// The result of an exchange.
 #[derive(Clone, Debug, Default)]
 pub struct Exchanged {
     /// The origins of this node's shards at the start.
     pub own_origins: Vec<Origin>,
-    /// Those of the peer's shards.
+    /// The origins of the peer's shards.
     pub origins: Vec<Origin>,
     /// The clocks of this node at the start.
     pub own: SliceClocks,
-    /// Those of the peer, for the slices that both own.
+    /// The clocks of the peer, for the slices that both nodes own.
     pub clocks: SliceClocks,
-    /// Of these, the slices of which this node has every record that the peer had.
+    /// The peer's clocks of the slices in which this node now has every record that the peer had.
     pub complete: SliceClocks,
     /// The slices of which this node has every record that the peer could read.
     pub readable: BTreeSet<SliceId>,
-    /// The slices of this node for which the peer holds records in place of an owner.
+    /// The slices of this node for which the peer holds records as a fallback.
     pub stands_in: BTreeSet<SliceId>,
     /// False if the peer knows slices of buckets that are unknown here.
     pub knows_all: bool,
@@ -96,8 +94,8 @@ pub struct Exchanged {
 }
 
 impl Exchanged {
-    /// Whether this node, under `view`, knew all slices that it shares with the peer. Under a newer layout it may own
-    /// more.
+    /// Whether this node, under `view`, knew all slices that it shares with the peer. Under a newer layout of the peer
+    /// this node may own more.
     pub fn has_seen_all_slices(&self, view: View) -> bool {
         self.knows_all && self.view <= view
     }
@@ -163,8 +161,8 @@ impl Exchange {
         }
     }
 
-    /// Leaves to the rebalance the slices that this node gains (`here`) or the peer does (`there`), while the receiver
-    /// lacks a tenth of their records. They count as incomplete. Returns their number.
+    /// Defers to the rebalance the slices that this node (`here`) or the peer (`there`) gains, while the receiver lacks
+    /// over a tenth of their records. Deferred slices count as incomplete. Returns their number.
     pub fn defer_transfers(
         &mut self,
         here: impl Fn(SliceId) -> bool,
@@ -201,8 +199,8 @@ impl Exchange {
         self.clocks.get(&slice).cloned().unwrap_or_default()
     }
 
-    /// The records that this node has of some slices, and those that it would have if all of them were as full as the
-    /// peer's. `None` if the peer has none of the slices.
+    /// The records that this node has in these slices, and their total as extrapolated from the peer's record counts.
+    /// `None` if the peer has none of the slices.
     pub fn progress(&self, slices: &BTreeSet<SliceId>) -> Option<JobProgress> {
         let theirs = slices.iter().filter_map(|slice| self.records.get(slice));
         let sum: u64 = theirs.clone().map(|(_, theirs)| u64::from(*theirs)).sum();
@@ -220,7 +218,6 @@ impl Exchange {
         self.own.get(&slice).cloned().unwrap_or_default()
     }
 
-    /// Ends the exchange.
     pub fn finish(self) -> Exchanged {
         let incomplete = self.descent.incomplete();
         let mut complete = self.clocks.clone();

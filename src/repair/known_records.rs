@@ -1,4 +1,4 @@
-//! What the sender of a [`RecordsPull`](crate::message::tree::RecordsPull) has of a node.
+//! The records that the sender of a [`RecordsPull`](crate::message::tree::RecordsPull) has below a tree node.
 
 use std::sync::Arc;
 
@@ -9,29 +9,28 @@ use crate::gc::SliceClock;
 use crate::merkle::TreeNode;
 use crate::version::Record;
 
-/// The records of a node that the sender of a pull has.
 #[derive(Debug)]
 pub(super) struct KnownRecords {
     pub node: TreeNode,
-    /// Those that it has named.
+    /// The fingerprints that the sender has listed.
     pub fingerprints: Bytes,
-    /// The place of the first one among those of the request.
+    /// The position of the first of these fingerprints in the whole request.
     pub first: usize,
-    /// The sums of all, in place of names.
+    /// The sums of all the sender's fingerprints, instead of the list.
     pub sums: Option<SetSums>,
-    /// What it has processed.
+    /// The sender's slice clock.
     pub clock: Option<Arc<SliceClock>>,
 }
 
 impl KnownRecords {
-    /// The place of a fingerprint in the request.
+    /// The position of a fingerprint in the request.
     pub fn find(&self, fingerprint: u64) -> Option<usize> {
         let (known, _) = self.fingerprints.as_chunks::<8>();
         let found = known.binary_search(&fingerprint.to_be_bytes());
         found.ok().map(|at| self.first + at)
     }
 
-    /// Whether the sender needs no record like this one.
+    /// Whether the sender's clock shows that the sender does not need this record.
     pub fn implies(&self, record: &Bytes) -> bool {
         self.clock.as_ref().is_some_and(|clock| {
             let record = Record::decode_unchecked(record);

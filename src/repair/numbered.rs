@@ -1,4 +1,4 @@
-//! Clocks as a message has them: each once, with a number, since most slices of a node have the same.
+//! Slice clocks in a message: each distinct clock is sent once and numbered, since most slices have the same clock.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use crate::gc::{SliceClock, SliceClocks};
 use crate::message::tree::SliceClocksRead;
 use crate::store::SliceId;
 
-/// The number of a clock in the list of a message, which gets it if it is new.
+/// The number of a clock in the list of a message. A new clock is appended.
 pub(super) fn number<C: PartialEq>(clock: C, clocks: &mut Vec<C>) -> u16 {
     let known = clocks.iter().rposition(|known| *known == clock);
     let number = known.unwrap_or_else(|| {
@@ -16,7 +16,7 @@ pub(super) fn number<C: PartialEq>(clock: C, clocks: &mut Vec<C>) -> u16 {
     u16::try_from(number).unwrap_or(u16::MAX)
 }
 
-/// The clock with a number; one that covers nothing if there is none.
+/// The clock with this number; an empty clock if there is none.
 pub(super) fn numbered(number: u16, clocks: &[Arc<SliceClock>]) -> Arc<SliceClock> {
     let clock = clocks.get(usize::from(number));
     clock.cloned().unwrap_or_default()

@@ -1,8 +1,8 @@
-//! The time as of which a node has all that the other owners of a slice had.
+//! Proofs of convergence: the time as of which a node has every write that the other owners of a slice had.
 //!
-//! Under writes the trees of two owners are seldom equal at any instant. A complete exchange proves something else: the
-//! node has processed every write that the peer had at its start. If that holds for each pair of owners, they are
-//! equal in all writes from before the earliest of these starts.
+//! Under writes the trees of two owners are seldom equal at any instant. But a complete exchange proves that the node
+//! has processed every write that the peer had at the start. If that holds for each pair of owners, the owners agree on
+//! all writes from before the earliest of these starts.
 
 use std::collections::BTreeMap;
 

@@ -1,32 +1,31 @@
-//! The pulls of the same nodes: each tells the peer more of what this node has than the one before.
+//! Repeated pulls of the same tree nodes: each round tells the peer more about the local records.
 
 use std::collections::BTreeSet;
 
 use super::Doubtful;
 use crate::merkle::TreeNode;
 
-/// What a peer learns of the records of this node.
+/// The detail in which a pull describes the local records to the peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Detail {
-    /// Sums of fingerprints where they are short, and the clock: enough for one record that differs in a leaf.
+    /// The clock, and sums where they are shorter than the fingerprints: enough for one differing record in a leaf.
     Sums,
     /// The fingerprints, and the clock.
     Fingerprints,
-    /// The fingerprints. The peer has to send every record that this node lacks.
+    /// The fingerprints without the clock. The peer has to send every record that this node lacks.
     Everything,
 }
 
-/// The nodes that are left to pull.
+/// The tree nodes that are left to pull.
 #[derive(Debug)]
 pub struct PullRounds {
     next: Option<Detail>,
     nodes: Vec<TreeNode>,
-    /// Those of which the peer has held back records.
+    /// The tree nodes of which the peer has held back records.
     held_back: BTreeSet<TreeNode>,
 }
 
 impl PullRounds {
-    /// Begins with these nodes.
     pub fn new(nodes: &[TreeNode]) -> Self {
         Self {
             next: Some(Detail::Sums),
@@ -35,7 +34,7 @@ impl PullRounds {
         }
     }
 
-    /// The nodes of the next pull; nothing if none is left.
+    /// The detail and the tree nodes of the next pull; `None` if no tree node is left.
     pub fn next_round(&mut self) -> Option<(Detail, Vec<TreeNode>)> {
         while let Some(detail) = self.next {
             self.next = match detail {
@@ -53,7 +52,7 @@ impl PullRounds {
         None
     }
 
-    /// Takes what a pull has left open.
+    /// Queues the tree nodes that a pull has not resolved.
     pub fn ended(&mut self, mut doubtful: Doubtful) {
         self.nodes.extend(doubtful.unclear);
         self.held_back.append(&mut doubtful.held_back);

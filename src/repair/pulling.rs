@@ -16,46 +16,45 @@ use crate::merkle::node::leaf_of;
 use crate::message::tree::{NodeContents, RecordsPull, RecordsPulled};
 use crate::store::StoredKey;
 
-/// A pull in progress.
 #[derive(Debug)]
 pub struct Pulling {
-    /// The peer's opening at the start of the exchange.
+    /// The peer's origins digest at the start of the exchange.
     origins_digest: u64,
     is_whole: bool,
     holds_back: bool,
     nodes: Vec<Contents>,
     after: Bytes,
-    /// Own records with a write that the peer has processed, by fingerprint. The peer has shown neither them nor
-    /// another record of their keys.
+    /// Local records with a write that the peer has processed, by fingerprint. So far the peer has shown neither these
+    /// records nor other records of their keys.
     doubtful: BTreeMap<u64, StoredKey>,
-    /// Nodes of which the peer needs the fingerprints, since the sums differ in more than it can find.
+    /// Tree nodes for which the peer needs the fingerprints, since too many records differ for the sums.
     unclear: BTreeSet<TreeNode>,
 }
 
 /// Why a pull has ended early.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PullError {
-    /// The peer's records no longer prove what its clock says.
-    #[error("the peer may have lost a record since the exchange has begun")]
+    /// The peer's records no longer prove its clock.
+    #[error("the peer may have lost a record since the exchange began")]
     Reopened,
-    /// The reply goes back.
+    /// The cursor of the reply did not advance.
     #[error("the peer has sent records of a range that it had sent before")]
     SameRange,
 }
 
-/// What a pull has shown of the own records that the peer does not have.
+/// The findings of a pull about local records that the peer does not have.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Doubtful {
     /// The peer lacks these keys though it has processed a write of them.
     pub obsolete: Vec<StoredKey>,
-    /// Nodes whose sums differ in more than one record: they have to be pulled again with fingerprints.
+    /// Tree nodes that differ in more than one record: they have to be pulled again with fingerprints.
     pub unclear: BTreeSet<TreeNode>,
     /// Leaves of which the peer has held back records: they have to be pulled again without a clock.
     pub held_back: BTreeSet<TreeNode>,
 }
 
 impl Doubtful {
-    /// Adds what another pull has shown.
+    /// Adds the findings of another pull.
     pub fn add(&mut self, mut other: Self) {
         self.obsolete.append(&mut other.obsolete);
         self.unclear.append(&mut other.unclear);
@@ -64,7 +63,7 @@ impl Doubtful {
 }
 
 impl Pulling {
-    /// A pull of an exchange that has begun with this opening of the peer.
+    /// `origins_digest` is the peer's digest at the start of the exchange.
     pub fn new(origins_digest: u64) -> Self {
         Self {
             origins_digest,
@@ -77,7 +76,6 @@ impl Pulling {
         }
     }
 
-    /// Adds a node.
     pub fn add(&mut self, mut contents: Contents) {
         if contents.sums.is_none() {
             self.doubtful.extend(std::mem::take(&mut contents.doubtful));
@@ -85,7 +83,7 @@ impl Pulling {
         self.nodes.push(contents);
     }
 
-    /// Whether it has as many fingerprints as a message takes.
+    /// Whether the pull has as many fingerprints as fit into a message.
     pub fn is_full(&self) -> bool {
         let sums = |node: &Contents| node.sums.map_or(0, |_| size_of::<SetSums>());
         let len = |node: &Contents| node.fingerprints.len() * 8 + sums(node);
@@ -93,7 +91,7 @@ impl Pulling {
         lens.sum::<usize>() >= FINGERPRINTS_LEN_MAX
     }
 
-    /// The next request; nothing once all nodes are complete.
+    /// The next request; `None` once all tree nodes are complete.
     pub fn next(&self) -> Option<RecordsPull> {
         let mut clocks: Vec<Arc<SliceClock>> = Vec::new();
         let nodes = self.nodes.iter().map(|contents| NodeContents {
@@ -140,7 +138,7 @@ impl Pulling {
         Ok(())
     }
 
-    /// Takes what the peer has found in the sums.
+    /// Takes the differences that the peer has found from the sums.
     fn take_sums(&mut self, summed: &[Option<u64>]) {
         let nodes = self.nodes.iter_mut().filter(|own| own.sums.is_some());
         for (own, found) in nodes.zip(summed) {
@@ -153,7 +151,7 @@ impl Pulling {
         }
     }
 
-    /// Takes those from the doubtful that the peer has as well, or another record of their keys.
+    /// A record is no longer doubtful if the peer has it too, or has sent another record of its key.
     fn clear_up(&mut self, pulled: &RecordsPulled) {
         let named = self.nodes.iter().flat_map(|node| &node.fingerprints);
         for (at, fingerprint) in named.enumerate() {
@@ -167,12 +165,12 @@ impl Pulling {
             .retain(|_, key| sent.binary_search(&key.as_bytes()).is_err());
     }
 
-    /// Whether the peer has sent every record that it had. Else it may have one that it could not read.
+    /// Whether the peer has sent every record that it had; false if it could not read one.
     pub fn is_whole(&self) -> bool {
         self.is_whole
     }
 
-    /// The own records that the peer has not shown.
+    /// The local records that the peer has not shown.
     pub fn doubtful(self, partition_bits: u8) -> Doubtful {
         let (keys, unclear) = (self.doubtful.into_values(), self.unclear);
         let leaf =

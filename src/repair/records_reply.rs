@@ -18,34 +18,33 @@ use crate::store::{Range, RangeRead, StoredKey};
 /// still fits a message between nodes.
 const BYTES_MAX: usize = RANGE_BYTES_MAX / 4;
 
-/// A reply in progress.
 #[derive(Debug)]
 pub struct RecordsReply {
-    /// The nodes to read, the next one last.
+    /// The tree nodes to read, in reverse order.
     nodes: Vec<KnownRecords>,
     partition_bits: u8,
     /// The last key that was read.
     after: Bytes,
     records: Vec<(Bytes, Bytes)>,
-    /// Bytes of these records.
+    /// Bytes of the records to send.
     bytes: usize,
-    /// Bytes of all that was read.
+    /// Bytes of all records that were read.
     read: usize,
     /// A bit for each fingerprint of the request: whether this node has it as well.
     common: Vec<u8>,
-    /// For each node with sums the fingerprint that only the sender has.
+    /// For each tree node with sums, the fingerprint that only the sender has.
     summed: Vec<Option<u64>>,
-    /// Whether there were values that the sender has processed.
+    /// Whether records were held back because the sender's clock implies them.
     holds_back: bool,
     /// False if a record could not be read.
     is_whole: bool,
-    /// What the node that pulls may have forgotten already.
+    /// The GC watermark: the sender may have purged tombstones at or below it already.
     gc_watermark: Arc<SliceClocks>,
 }
 
 impl RecordsReply {
     /// The reply to a pull, on a ring of `2^partition_bits` partitions.
-    /// Records that may be forgotten are left out.
+    /// Tombstones at or below the GC watermark are left out.
     pub fn new(pull: RecordsPull, partition_bits: u8, gc_watermark: Arc<SliceClocks>) -> Self {
         let clocks: Vec<_> = pull.clocks.into_iter().map(Arc::new).collect();
         let mut named = 0;
@@ -66,8 +65,8 @@ impl RecordsReply {
             node.is_valid() && node.range(partition_bits).1 > pull.after
         };
         let mut nodes: Vec<_> = known.filter(is_left).collect();
-        // One cursor passes all nodes. It would skip records of nodes that overlap, and the sender would take its own
-        // for deleted.
+        // One cursor passes all tree nodes. It would skip records of overlapping tree nodes, and the sender would treat
+        // its own copies as deleted.
         let is_whole = nodes.is_sorted_by(|one, next| one.node.is_before(next.node))
             || failpoints::is_planted(PlantedBug::PullOverlappingNodes);
         nodes.reverse();
@@ -91,7 +90,7 @@ impl RecordsReply {
         let next = self.nodes.last()?;
         let left = BYTES_MAX.checked_sub(self.bytes + 1)?;
         let _has_time = COMPARED_BYTES_MAX.checked_sub(self.read)?;
-        // A node with sums has to be read whole. No more than one of its records is sent.
+        // A tree node with sums has to be read whole. At most one of its records is sent.
         let bytes_max = next.sums.map_or(left + 1, |_| BYTES_MAX);
         Some(Range {
             bytes_max,
@@ -126,7 +125,7 @@ impl RecordsReply {
         }
     }
 
-    /// Takes all records of a node of which the sender has sent sums.
+    /// Takes all records of a tree node for which the sender has sent sums.
     fn read_summed(&mut self, known: &KnownRecords, sums: SetSums, read: RangeRead) {
         self.after = known.node.range(self.partition_bits).1;
         let entries = read.entries.len();
@@ -155,7 +154,7 @@ impl RecordsReply {
         }
     }
 
-    /// Adds a record that the sender does not have, unless it brings nothing new.
+    /// Adds a record that the sender does not have, unless it is purgeable or the sender's clock implies it.
     fn add(&mut self, known: &KnownRecords, key: &StoredKey, record: Bytes) {
         if is_below_watermark(&self.gc_watermark, key, &record) {
             return;

@@ -1,4 +1,4 @@
-//! The comparisons of a node: when and with whom the next one is, and how the last ones ended.
+//! The anti-entropy schedule of a node: the time and peer of the next exchange, and the outcomes of the last ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -8,18 +8,18 @@ use crate::message::client::{PeerRepair, RepairDescription, SliceProof};
 use crate::node::NodeId;
 use crate::time::{Moment, WallTime};
 
-/// What a comparison has found.
+/// The stats of one exchange.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ExchangeStats {
     /// The time of the peer before it read its trees.
     pub as_of: WallTime,
-    /// Nodes whose records were compared.
+    /// Tree nodes whose records were compared.
     pub nodes: u64,
-    /// Own records in these nodes.
+    /// Local records below these tree nodes.
     pub compared: u64,
     /// Records that this node lacked.
     pub records: u64,
-    /// Those that it could not store.
+    /// Pulled records that this node could not store.
     pub failed: u64,
     /// Leaves whose records could not be read.
     pub unread: u64,
@@ -44,22 +44,22 @@ impl ExchangeStats {
     }
 }
 
-/// The comparisons since the node's start.
+/// The exchanges since the node's start.
 #[derive(Debug)]
 pub struct RepairSchedule {
     node: NodeId,
-    /// The time between two of them.
+    /// The interval between two exchanges.
     round: Duration,
     peers: BTreeMap<NodeId, OfPeer>,
     last: Option<NodeId>,
-    /// Comparisons that begin without a pause.
+    /// The number of exchanges that start without waiting for the interval.
     at_once: usize,
 }
 
 #[derive(Debug, Default)]
 struct OfPeer {
     complete: Option<Moment>,
-    /// The peer's time of the last complete one.
+    /// The peer's time at the start of the last complete exchange.
     as_of: Option<WallTime>,
     received: u64,
     compared: u64,
@@ -67,7 +67,6 @@ struct OfPeer {
 }
 
 impl RepairSchedule {
-    /// None yet, of a node with these peers.
     pub fn new(node: NodeId, round: Duration, peers: impl IntoIterator<Item = NodeId>) -> Self {
         let peers = peers.into_iter();
         Self {
@@ -80,9 +79,9 @@ impl RepairSchedule {
         }
     }
 
-    /// Takes the peers of now: new ones get their turn, and those that are gone get none.
+    /// Sets the current peers: new peers are scheduled, and former peers are dropped.
     pub fn peers_are(&mut self, peers: impl IntoIterator<Item = NodeId>) {
-        // A node that leaves is named twice: as a member, and as one that has departed.
+        // A decommissioning node is listed twice: as a member, and as a decommissioned node.
         let peers = BTreeSet::from_iter(peers).into_iter();
         let mut known = std::mem::take(&mut self.peers);
         self.peers = peers
@@ -104,7 +103,7 @@ impl RepairSchedule {
         }
     }
 
-    /// The peer of the next one: each in turn. `None` if there is no peer.
+    /// The peer of the next exchange, round robin. `None` if there is no peer.
     pub fn next_peer(&mut self) -> Option<NodeId> {
         self.at_once = self.at_once.saturating_sub(1);
         let behind = |peer: &&NodeId| self.last.is_none_or(|last| **peer > last);
@@ -113,12 +112,12 @@ impl RepairSchedule {
         self.last
     }
 
-    /// The time of a peer up to which this node has everything that it had.
+    /// The peer's time up to which this node has every record that the peer had.
     pub fn complete_as_of(&self, peer: NodeId) -> Option<WallTime> {
         self.peers.get(&peer)?.as_of
     }
 
-    /// Notes the end of the one that has begun at `started`.
+    /// Notes the end of the exchange that began at `started`.
     pub fn ended(&mut self, peer: NodeId, started: Moment, outcome: Result<ExchangeStats, String>) {
         let Some(of_peer) = self.peers.get_mut(&peer) else {
             return;
@@ -141,7 +140,7 @@ impl RepairSchedule {
         of_peer.error = failed;
     }
 
-    /// The comparisons at this time, of a store that is complete, or new and lacks so many slices.
+    /// The current repair status. `missing_slices` is `None` unless the store is rebuilding.
     pub fn describe(
         &self,
         now: Moment,
@@ -169,15 +168,15 @@ impl RepairSchedule {
     }
 }
 
-/// What keeps a comparison from being complete. A damaged disk does until its files are gone.
+/// Why an exchange is incomplete. A damaged disk keeps exchanges incomplete until its files are removed.
 fn fault(failed: u64, unread: u64) -> String {
     let advice = match unread {
         0 => "",
         _ => {
-            ": if that lasts, check the disks of both nodes, and let the one that is damaged start with an empty directory"
+            ": if this persists, check the disks of both nodes, and restart the damaged node with an empty directory"
         }
     };
-    format!("{failed} records could not be stored, {unread} parts of the data not be read{advice}")
+    format!("{failed} records could not be stored, {unread} key ranges could not be read{advice}")
 }
 
 #[cfg(test)]
@@ -250,7 +249,7 @@ mod tests {
         let partly = described(Ok(found(2)), 6);
         assert_eq!((partly.complete_ms, partly.received), (Some(6000), 8));
         let expected =
-            Some("2 records could not be stored, 0 parts of the data not be read".to_owned());
+            Some("2 records could not be stored, 0 key ranges could not be read".to_owned());
         assert_eq!(partly.error, expected);
         let deferred = ExchangeStats {
             deferred: 1,

@@ -1,4 +1,4 @@
-//! The scrub: it reads every record again and again, finds corrupt ones, and those that may be forgotten.
+//! The scrub: it reads all records in repeated passes, and finds the corrupt and the purgeable ones.
 
 use std::collections::BTreeSet;
 
@@ -10,8 +10,8 @@ use crate::limits::{COUNTERS_KEPT_MAX, RANGE_BYTES_MAX};
 use crate::store::{Family, Range, RangeRead, StoredKey, successor};
 use crate::version::{Origin, Record};
 
-/// The range that is read beside clients. A megabyte of small records keeps a core from them for milliseconds; on an
-/// idle node fewer steps cost less.
+/// The size of a range under client load. A megabyte of small records occupies a core for milliseconds; on an idle node
+/// fewer, larger steps cost less.
 const SHORT_RANGE_BYTES: usize = 32 * 1024;
 
 /// A pass over all records of a node, range by range.
@@ -19,19 +19,19 @@ const SHORT_RANGE_BYTES: usize = 32 * 1024;
 pub struct Scrub {
     /// The last key that was read.
     after: Bytes,
-    /// Whether a range could not be read: the next ones end with their partition.
+    /// Whether a range could not be read: the next ranges then end at partition boundaries.
     is_careful: bool,
 }
 
-/// What a range has shown.
+/// The findings in one range.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Scrubbed {
     pub counters: ScrubCounters,
     /// Keys with a corrupt record.
     pub corrupt: Vec<StoredKey>,
-    /// Keys whose tombstone or ghosts may go.
+    /// Keys whose tombstone can be purged, or whose dedup ids can be pruned.
     pub purgeable: Vec<StoredKey>,
-    /// The origins that other records wait for: tombstones, and those with ghosts or many counters.
+    /// The origins that other records wait for: tombstones, and records with dedup ids or many counters.
     pub awaited: BTreeSet<Origin>,
     /// Whether it was the last range of the pass.
     pub is_last: bool,
@@ -107,7 +107,7 @@ impl Scrub {
         first.map_or(0, u16::from_be_bytes)
     }
 
-    /// Takes the range. Behind the last one, the next pass begins.
+    /// Takes a range. After the last range, the next pass begins.
     pub fn read(&mut self, read: &RangeRead, gc_watermark: &SliceClocks) -> Scrubbed {
         let mut scrubbed = Scrubbed::default();
         for (key, record) in &read.entries {
@@ -122,8 +122,8 @@ impl Scrub {
         scrubbed
     }
 
-    /// Notes that the range can't be read. The partitions behind it are read one by one, up to the one that can't
-    /// be: it is left out, and returned.
+    /// Notes that the range can't be read. The following partitions are then read one by one, up to the unreadable
+    /// partition, which is skipped and returned.
     pub fn failed(&mut self) -> Option<u16> {
         let left_out = self.is_careful.then(|| self.partition());
         if left_out.is_some() {

@@ -1,4 +1,4 @@
-//! Sums from which two nodes find the one record in which their leaves differ, however many both have.
+//! Sums from which two nodes find the one record in which their leaves differ, however many records both have.
 //!
 //! After Minsky, Trachtenberg, Zippel: "Set Reconciliation with Nearly Optimal Communication Complexity" (IEEE
 //! Transactions on Information Theory, 2003), for one difference on each side, and with power sums.
@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 /// The sums are modulo this prime, 2^61 - 1.
 const PRIME: u64 = (1 << 61) - 1;
 
-/// The sum of some fingerprints, and that of their squares.
+/// The sum of some fingerprints, and the sum of their squares.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SetSums {
     sum: u64,
@@ -18,9 +18,9 @@ pub struct SetSums {
 /// The only fingerprints that two sets don't share: at most one in each.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Difference {
-    /// The one that the first set alone has.
+    /// The fingerprint that only the first set has.
     pub first: Option<u64>,
-    /// The one that the second set alone has.
+    /// The fingerprint that only the second set has.
     pub second: Option<u64>,
 }
 
@@ -36,13 +36,13 @@ impl SetSums {
         sums
     }
 
-    /// A fingerprint as a [`Difference`] names it. None is 0, which stands for no fingerprint.
+    /// A fingerprint as a [`Difference`] names it. Never 0, which stands for no fingerprint.
     pub fn residue(fingerprint: u64) -> u64 {
         (fingerprint % PRIME).max(1)
     }
 
-    /// The difference between two sets, if they differ in no more than one fingerprint on each side. Else it is
-    /// nothing, or names fingerprints that neither set has.
+    /// The difference between two sets, if they differ in at most one fingerprint on each side. Otherwise the result is
+    /// `None`, or names fingerprints that neither set has.
     pub fn difference(self, second: Self) -> Option<Difference> {
         // With x in the first set and y in the second: x - y, and x² - y² = (x - y)(x + y).
         let less = subtract(self.sum, second.sum);
@@ -59,7 +59,7 @@ impl SetSums {
     }
 }
 
-// A peer may send any number: each operation takes all of them.
+// A peer may send any number, so each operation accepts any `u64`.
 
 fn add(one: u64, other: u64) -> u64 {
     (one % PRIME + other % PRIME) % PRIME
@@ -77,7 +77,7 @@ fn half(number: u64) -> u64 {
     multiply(number, PRIME.div_ceil(2))
 }
 
-/// The number that gives 1 when it is multiplied by this one: its power of `PRIME - 2` (Fermat).
+/// The multiplicative inverse: the number to the power of `PRIME - 2` (Fermat).
 fn inverse(number: u64) -> u64 {
     let (mut product, mut power, mut exponent) = (1, number, PRIME - 2);
     while exponent > 0 {

@@ -12,17 +12,17 @@ use crate::store::StoredKey;
 use crate::util::UnorderedMap;
 use crate::version::{Digest, Record};
 
-/// A table stops its shard while it grows, so there are many small ones.
+/// Growing a table stalls the shard, so the cache has many small tables.
 const TABLES: usize = 256;
 
-/// Used entries that the hand passes for one insert. Where all were used, it would else go round millions of them.
+/// The most used entries that the hand skips per insert. If all are used, it would otherwise scan millions.
 const SPARED_MAX: usize = 256;
 
 /// CLOCK cache (Corbató, "A Paging Experiment with the Multics System", 1968): the hand evicts the first
 /// record that was not used since its last pass.
 ///
-/// A full cache takes a new record only when its key is asked for again soon. Else reads of data far larger than the
-/// cache would replace all of it all the time, and find nothing in it.
+/// A full cache admits a record only when its key is requested again soon. Otherwise reads of a data set far larger
+/// than the cache would thrash it.
 #[derive(Debug)]
 pub(super) struct RecordCache {
     /// Entries by the seeded hash of their key. Two keys with one hash replace each other.
@@ -47,8 +47,8 @@ impl RecordCache {
         }
     }
 
-    /// Brings the entries of these keys into the processor's cache. Each stage is a short loop, in which the processor
-    /// waits for several keys at once (Chen et al., "Improving Hash Join Performance through Prefetching", 2004).
+    /// Prefetches the entries of these keys into the CPU cache. Each stage is a short loop, so that the memory accesses
+    /// of several keys overlap (Chen et al., "Improving Hash Join Performance through Prefetching", 2004).
     pub(super) fn prefetch<'a>(&self, keys: impl Iterator<Item = &'a StoredKey>) {
         let hashes: Vec<u64> = keys.map(|key| self.hash(key)).collect();
         let entries = hashes
@@ -67,7 +67,6 @@ impl RecordCache {
         Some(self.find(key)?.to_record())
     }
 
-    /// The digest of a key's record.
     pub(super) fn digest(&mut self, key: &StoredKey) -> Option<Digest> {
         Record::digest_unchecked(self.find(key)?.record())
     }
@@ -89,7 +88,7 @@ impl RecordCache {
         self.evict();
     }
 
-    /// Empties the entry of a key. It keeps its place until the hand gets there.
+    /// Empties the entry of a key. Its slot remains until the hand reaches it.
     pub(super) fn remove(&mut self, key: &StoredKey) {
         if let Some(removed) = self.find(key).map(std::mem::take) {
             self.bytes -= removed.cost() - CacheEntry::cost_of(0);

@@ -10,8 +10,8 @@ const COPIED_LEN_MAX: usize = 4096;
 /// Memory of an entry beyond its bytes: its slots in a table and a queue, both of which may be half empty.
 const OVERHEAD: usize = 112;
 
-/// Key and record in one allocation that no request shares. So a lookup waits for memory once and not for each piece,
-/// and the memory of a request is freed while the processor still has it in its cache.
+/// Key and record in one allocation that no request shares. A lookup then has one cache miss rather than several, and a
+/// request's memory is freed while it is still in the CPU cache.
 ///
 /// The default entry has no record for any key.
 #[derive(Debug, Default)]
@@ -20,12 +20,12 @@ pub(super) struct CacheEntry {
     bytes: Box<[u8]>,
     shared: Option<Box<Bytes>>,
     key_len: u32,
-    /// Whether it was used since the hand has passed it.
+    /// Whether the entry was used since the hand last passed it.
     pub(super) used: bool,
 }
 
 impl CacheEntry {
-    /// The memory for a key and a record of so many bytes together. The allocator adds an eighth on average.
+    /// The memory cost of an entry whose key and record total `len` bytes. The allocator adds an eighth on average.
     pub(super) fn cost_of(len: usize) -> usize {
         len + len / 8 + OVERHEAD
     }
@@ -57,7 +57,7 @@ impl CacheEntry {
         self.key_len = key.len() as u32;
     }
 
-    /// Reads a byte of each of its first cache lines. The processor fetches later ones by itself.
+    /// Reads one byte from each of the entry's first cache lines. The CPU prefetches the later lines by itself.
     pub(super) fn touch(&self) -> u8 {
         let last = self.bytes.len().saturating_sub(1);
         let lines = (0..6).filter_map(|line| self.bytes.get(last.min(line * 64)));

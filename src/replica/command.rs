@@ -25,7 +25,7 @@ pub struct Command<A> {
     pub rule: ConflictRule,
     /// The durability that the reply waits for.
     pub durability: Durability,
-    /// The owner for which this replica stores the record, as a fallback: it gets a hint.
+    /// Set on a fallback: the owner that it stands in for, and stores a hint for.
     pub stands_in_for: Option<NodeId>,
     pub action: Action,
 }
@@ -37,30 +37,30 @@ pub enum Action {
     Write(Box<ClientWrite>),
     /// Merges another store's record; refused if the local one is corrupt.
     Merge(Bytes),
-    /// Merges the record that another owner had, and what its clock proves obsolete.
+    /// Merges a record from an anti-entropy exchange, and drops the versions that the peer's clock proves obsolete.
     Exchange(Box<PulledRecord>),
-    /// If the history of the record is at or below this clock: removes its ghosts, and all of it if it has no value.
+    /// If the record's history is at or below this clock: purges a tombstone, or prunes a live record's dedup ids.
     Purge(Arc<SliceClock>),
-    /// Writes the record again from memory, since the copy on disk is corrupt. Fails if memory has none.
+    /// Rewrites the record from memory, since the copy on disk is corrupt. Fails if the record is not in memory.
     Rewrite,
     /// Merges the state of enough other owners, which may also replace a corrupt record.
     Repair(Bytes),
     /// Returns the record, or `Same` if it has this summary.
     Read(Option<Summary>),
-    /// Returns the record, with the sum of its leaf if there are both.
+    /// Returns the record, with the sum of its Merkle leaf if both exist.
     ReadWithLeaf,
     /// Tells whether the replica has processed these dots of the key's slice.
     HasProcessed(Vec<Dot>),
     /// Records that these owners have missed the record.
     RecordHints(Vec<NodeId>),
-    /// Changes the hints of a record that was delivered, unless the local one is another by now.
+    /// Updates the hints of a delivered record, unless the local record has changed since.
     Delivered(Box<Delivery>),
 }
 
-/// A record of another owner that has processed everything up to a clock.
+/// A record pulled from another owner, with that owner's slice clock.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PulledRecord {
-    /// The record; an empty one if it had none.
+    /// An empty record if the owner had none.
     pub record: Bytes,
     /// The clock of the slice, from before the record was read.
     pub clock: Arc<SliceClock>,
@@ -71,7 +71,7 @@ pub struct PulledRecord {
 pub struct Delivery {
     /// The record; empty if there is none and only its hint is left, or if it is corrupt.
     pub record: Bytes,
-    /// The owners that have synced it: their hints go.
+    /// The owners that have synced the record: their hints are removed.
     pub held_by: Vec<NodeId>,
     /// On a fallback, the other owners: they get hints.
     pub missed_by: Vec<NodeId>,
@@ -80,14 +80,14 @@ pub struct Delivery {
 }
 
 impl Delivery {
-    /// Whether the record goes: every owner has it, and this replica is none.
+    /// Whether the record is removed: every owner has it, and this replica is not an owner.
     pub(super) fn removes_record(&self) -> bool {
         self.on_fallback && self.missed_by.is_empty()
     }
 }
 
 impl<A> Command<A> {
-    /// Whether the reply says what the replica has.
+    /// Whether the reply reveals the replica's state.
     pub fn is_read(&self) -> bool {
         matches!(
             self.action,
@@ -165,19 +165,18 @@ pub struct ClientWrite {
     pub context: Context,
     /// The value; `None` for a delete.
     pub value: Option<(Bytes, Option<Box<Attributes>>)>,
-    /// The most siblings that it may leave.
+    /// The most siblings that the write may leave.
     pub siblings_max: u32,
-    /// True if other owners have shown a value: then a blind put is refused where the bucket refuses
-    /// conflicts.
+    /// True if another owner has a live value. A bucket that refuses conflicts then refuses a blind put.
     pub key_exists: bool,
     /// The client's stamp, for last-writer-wins.
     pub issued: Option<Issued>,
-    /// The wall clock, for a write without that.
+    /// The wall clock, for a write without a client's stamp.
     pub now: WallTime,
 }
 
 impl ClientWrite {
-    /// Whether it is a delete of the values that its context covers, and of nothing newer.
+    /// Whether the write deletes only the values that its context covers.
     pub fn deletes_what_it_saw(&self) -> bool {
         self.value.is_none() && !self.context.is_empty()
     }
@@ -201,7 +200,6 @@ pub enum Effect<A> {
     Lost(StoredKey),
     /// Reply to a command.
     Reply {
-        /// The sender of the command.
         requester: A,
         operation: OperationId,
         reply: ReplicaReply,
@@ -219,7 +217,7 @@ pub enum ReplicaReply {
     Stored(Result<(), ReplicaError>),
     /// The record was read, or could not be.
     Got(RecordReply),
-    /// The record was read, and its leaf had this sum at that moment.
+    /// The record, and the sum of its Merkle leaf at the time of the read.
     GotWithLeaf(Bytes, LeafSum),
     /// Before `Stored`: a last-writer-wins write or record has lost to a stored version with this stamp.
     Outranked(Stamp),

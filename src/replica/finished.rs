@@ -9,11 +9,11 @@ use crate::store::StoredKey;
 use crate::util::UnorderedMap;
 use crate::version::{Dot, RequestId, Stamp};
 
-/// A request, and a seeded hash of its key: the key itself would be freed long after its last use, which is slow.
+/// A request id and a seeded hash of its key. A stored key would be freed long after its last use, which is slow.
 type Name = (RequestId, u64);
 
-/// The last requests and their dots; the oldest is forgotten first. The key is part of the name: an id
-/// that a client uses for two keys by mistake must not hide the second write.
+/// The most recent requests and their dots, evicted oldest first. The key is part of the name: if a client reuses an id
+/// for another key by mistake, the second write must not be taken for a retry.
 #[derive(Debug)]
 pub(super) struct FinishedRequests {
     writes: UnorderedMap<Name, (Dot, Stamp)>,

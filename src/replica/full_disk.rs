@@ -1,4 +1,4 @@
-//! What a replica refuses as its disk fills. Nothing that removes a value is among it.
+//! The actions that a replica refuses as its disk fills. Actions that only remove values are never refused.
 
 use bytes::Bytes;
 
@@ -7,7 +7,7 @@ use super::policy::Found;
 use crate::store::{DiskPressure, DiskUsage};
 use crate::version::Record;
 
-/// The disk, if it is too full for an action on this record.
+/// The disk usage, if the disk is too full for this action on this record.
 pub(super) fn refuses(
     disk: Option<DiskUsage>,
     action: &Action,

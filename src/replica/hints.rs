@@ -1,4 +1,4 @@
-//! The hints that go into a write batch, and the marks that replace those over the bound.
+//! Adds hints to write batches, and dirty slices in place of hints over the quota.
 
 use std::sync::Arc;
 
@@ -13,30 +13,30 @@ use crate::time::WallTime;
 /// A change of the hints of one record.
 #[derive(Default)]
 pub(super) struct HintChange<'a> {
-    /// Owners that miss it.
+    /// Owners that lack the record.
     pub(super) missed_by: &'a [NodeId],
-    /// Owners that have it.
+    /// Owners that have the record.
     pub(super) held_by: &'a [NodeId],
     /// Whether this replica is a fallback.
     pub(super) on_fallback: bool,
-    /// Whether the record goes as well.
+    /// Whether the record is removed as well.
     pub(super) removes_record: bool,
 }
 
-/// Writes hints as long as there is room for them.
+/// Writes hints within the hint quota.
 #[derive(Debug, Default)]
 pub(super) struct HintWriter {
     now: WallTime,
-    /// The room that the last count has left; nothing if there is no bound.
+    /// The quota as of the last hint scan; `None` if hints are unlimited.
     counted: Option<Arc<HintQuota>>,
-    /// What is left of it.
+    /// The remaining quota.
     quota: HintQuota,
-    /// Hints that were over the bound.
+    /// The number of hints refused as over the quota.
     pub(super) refused: u64,
 }
 
 impl HintWriter {
-    /// Takes the time for new hints, and their room if they were counted again.
+    /// Sets the time for new hints, and the quota if a new scan has finished.
     pub(super) fn update(&mut self, now: WallTime, quota: &Arc<HintQuota>) {
         self.now = now;
         let known = self.counted.as_ref();
@@ -46,8 +46,7 @@ impl HintWriter {
         }
     }
 
-    /// Whether this replica may stand in for an owner of the key: without a hint nothing would bring the
-    /// record to it.
+    /// Whether the quota lets this replica be a fallback for an owner: without a hint the record would never reach it.
     pub(super) fn may_stand_in(&self, owner: NodeId, key: &StoredKey) -> bool {
         let bytes = hint(owner, key).len() + hint_value(self.now).len();
         self.counted.is_none() || self.quota.has(owner, bytes)
@@ -68,8 +67,8 @@ impl HintWriter {
         }
     }
 
-    /// Adds the hint for an owner, or marks the slice of the key if there is no room. The record of a fallback
-    /// always gets its hint: only owners compare their slices, so nothing else would bring it to them.
+    /// Adds the hint for an owner, or a dirty slice if the quota is used up. A fallback's record always gets its hint:
+    /// only owners take part in anti-entropy, so nothing else would deliver the record.
     pub(super) fn record(
         &mut self,
         owner: NodeId,

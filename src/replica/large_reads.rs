@@ -1,13 +1,13 @@
-//! Queue for reads of large records, which take turns with other commands.
+//! Queue that interleaves reads of large records with other commands.
 //!
 //! ```text
 //!   burst 1: small small LARGE small          → the other large reads wait
-//!   burst 2: small small small … LARGE        → so does the rest of them
+//!   burst 2: small small small … LARGE        → the remaining large reads wait again
 //! ```
 //!
-//! A burst reads a few megabytes of large records. Further reads of keys that are known to be large
-//! wait for the next burst, behind the commands that have arrived by then: a thousand reads of one
-//! large record delay a small one only by the time of a few megabytes.
+//! A burst reads a few megabytes of large records. Further reads of keys that are known to be large wait for the next
+//! burst, after the commands that have arrived by then. So a thousand reads of one large record delay a small read only
+//! by the time that a few megabytes take.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -27,12 +27,11 @@ impl<A> Default for Loads<A> {
 }
 
 impl<A> Loads<A> {
-    /// Whether the record of a key is being loaded.
     pub(super) fn is_loading(&self, key: &StoredKey) -> bool {
         self.queues.contains_key(key)
     }
 
-    /// Queues a command behind the others of its key.
+    /// Queues a command after the earlier commands for its key.
     pub(super) fn queue(&mut self, command: Command<A>) -> Result<(), LoadsFull<A>> {
         let queue = self.queues.entry(command.key.clone()).or_default();
         if refuses(queue.len() >= QUEUED_PER_KEY_MAX) {

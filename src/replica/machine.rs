@@ -35,14 +35,14 @@ pub struct Replica<A> {
     pipeline: Pipeline<A>,
     loads: Loads<A>,
     read_peeks: Peeks,
-    /// Counted apart: a filter tells the write of a new key at once, also while reads find nothing in memory.
+    /// Separate from reads: a Bloom filter answers the peek for a new key even while the peeks of reads all miss.
     write_peeks: Peeks,
     large_reads: LargeReads<A>,
     failed: Option<StoreError>,
 }
 
 impl<A: Clone> Replica<A> {
-    /// A replica without any state but its store. Its cache of written records has `cache_bytes`.
+    /// A replica with no state except its store. `cache_bytes` is the size of its record cache.
     pub fn new(
         shard: ShardId,
         secret: ContextSecret,
@@ -60,20 +60,19 @@ impl<A: Clone> Replica<A> {
         }
     }
 
-    /// Takes the trees and clocks of the records in its store.
+    /// Sets the Merkle trees and slice clocks that were loaded from the store.
     pub fn open(&mut self, trees: Forest, clocks: Clocks) {
         self.pipeline.trees = trees;
         self.pipeline.clocks = clocks;
     }
 
-    /// The clock of a slice: what its store has processed, and synced.
+    /// The clock of a slice: the dots that the store has processed and synced.
     pub fn clock(&self, slice: SliceId) -> SliceClock {
         self.pipeline.clocks.of(slice)
     }
 
-    /// Joins the clocks that a peer had, now that all its records of these slices are merged. Does nothing if
-    /// the shard has drawn another origin since: then it may have lost one of them. [`Self::flush`] has to
-    /// follow.
+    /// Joins a peer's clocks, once all its records of these slices are merged. Does nothing if the shard has drawn a
+    /// new origin since, because it may have lost one of those records. [`Self::flush`] has to follow.
     pub fn join_clocks(
         &mut self,
         origin: Origin,
@@ -85,8 +84,7 @@ impl<A: Clone> Replica<A> {
         }
     }
 
-    /// The sums of nodes of its trees, in order, unwritten records included; nothing for one that is
-    /// unknown.
+    /// The sums of these Merkle tree nodes, in order, including uncommitted records; `None` for an unknown node.
     pub fn sums(&self, nodes: &[TreeNode]) -> Vec<Option<Sum>> {
         let nodes = nodes.iter();
         nodes.map(|node| self.pipeline.trees.sum(*node)).collect()
@@ -99,23 +97,22 @@ impl<A: Clone> Replica<A> {
         self
     }
 
-    /// Takes the wall clock and the room for the hints of the next burst. Without a room they have no
-    /// bound.
+    /// Sets the wall clock and the hint quota for the next burst. Without a quota, hints are unlimited.
     pub fn update_hints(&mut self, now: WallTime, quota: &Arc<HintQuota>) {
         self.pipeline.update_hints(now, quota);
     }
 
-    /// Takes the disk usage for the next burst.
+    /// Sets the disk usage for the next burst.
     pub fn update_disk(&mut self, disk: Option<DiskUsage>) {
         self.policy.disk = disk;
     }
 
-    /// The clocks at and below which nothing has to be remembered: for an update before each burst.
+    /// The GC watermark of each slice. The caller updates it before each burst.
     pub fn floor_mut(&mut self) -> &mut Arc<SliceClocks> {
         self.pipeline.clocks.floor_mut()
     }
 
-    /// Removes the marks of slices that their owner has compared since. [`Self::flush`] has to follow.
+    /// Removes dirty slices that their owner has repaired since. [`Self::flush`] has to follow.
     pub fn remove_dirty_slices(&mut self, marks: &[DirtySlice], effects: &mut Vec<Effect<A>>) {
         if self.failed.is_none() {
             self.pipeline.remove_dirty_slices(marks, effects);
@@ -142,7 +139,7 @@ impl<A: Clone> Replica<A> {
         }
     }
 
-    /// Goes on from the counters of an earlier incarnation.
+    /// Continues from the counters of an earlier incarnation.
     pub fn count_on(&mut self, earlier: ReplicaCounters) {
         self.policy.counters += earlier;
     }
@@ -162,7 +159,7 @@ impl<A: Clone> Replica<A> {
         self.policy.renew_origin(entropy);
     }
 
-    /// Fetches what these commands will need into the processor's cache. It changes nothing.
+    /// Prefetches the data for these commands into the CPU cache. Changes no state.
     pub fn prefetch(&self, commands: &[Command<A>]) {
         self.pipeline.prefetch(commands);
     }
@@ -181,7 +178,7 @@ impl<A: Clone> Replica<A> {
             return effects.push(command.reply(command.failure(error)));
         }
         if let Action::RecordHints(owners) = &command.action {
-            // Not refused under load: without the hint the owners stay behind.
+            // Exempt from backpressure: without the hint the owners stay stale.
             self.policy.counters.hints += owners.len() as u64;
             let change = HintChange {
                 missed_by: owners,
@@ -217,8 +214,8 @@ impl<A: Clone> Replica<A> {
         self.begin(command, store, entropy, effects);
     }
 
-    /// Whether memory shows that a read has the summary of a written record. Such reads need neither a load nor a
-    /// turn among the large ones.
+    /// Whether memory shows that a read's summary matches a committed record. Such a read needs no load, and skips the
+    /// queue of large reads.
     fn is_same(&mut self, command: &Command<A>) -> bool {
         matches!(&command.action, Action::Read(Some(summary)) if self.pipeline.has_written(&command.key, summary))
     }
@@ -276,7 +273,7 @@ impl<A: Clone> Replica<A> {
     }
 
     fn peek(&mut self, command: &Command<A>, store: &dyn ReplicaStore) -> Result<Peek, StoreError> {
-        // A delivery ends with a look at the record that it has read.
+        // A handoff ends by checking the record that it has just read.
         let peeks = match command.is_read() || matches!(command.action, Action::Delivered(_)) {
             true => &mut self.read_peeks,
             false => &mut self.write_peeks,
@@ -348,7 +345,7 @@ impl<A: Clone> Replica<A> {
         let Some((key, commands)) = self.loads.end(ticket) else {
             return;
         };
-        // Once for all commands: a large record may have a thousand readers.
+        // Check once for all commands: a large record may have a thousand readers.
         let stored = match value {
             Ok(Some(record)) => Found::checked(record),
             Ok(None) => Found::Nothing,
@@ -365,7 +362,7 @@ impl<A: Clone> Replica<A> {
         }
     }
 
-    /// Runs a command on what the store has. Only a read offers the record to the cache: a write usually replaces it.
+    /// Runs a command on the stored record. Only a read offers the record to the cache: a write usually replaces it.
     fn run_on_stored(
         &mut self,
         command: &Command<A>,
@@ -383,15 +380,15 @@ impl<A: Clone> Replica<A> {
         self.run(command, found, entropy, effects);
     }
 
-    /// Begins the clock of a slice again, since a record of it is lost.
+    /// Resets the clock of a slice, since one of its records is lost.
     fn lose(&mut self, command: &Command<A>, origin: Origin, effects: &mut Vec<Effect<A>>) {
         if !failpoints::is_planted(PlantedBug::KeepTheClockOfALost) {
             self.pipeline.lose(&command.key, origin, effects);
         }
     }
 
-    /// Begins the clock of a slice again, and draws a new origin, if a record that goes has dots that either speaks
-    /// of: a later record of its key would claim to know them, and once this node owns the slice, its clock.
+    /// Resets the slice clock and draws a new origin if a removed record has dots of the origin or the clock. Otherwise
+    /// a later record of the key would claim to cover those dots, and so would the clock once this node owns the slice.
     fn release(
         &mut self,
         command: &Command<A>,
@@ -425,7 +422,7 @@ impl<A: Clone> Replica<A> {
         let origin = self.policy.origin();
         if self.policy.forgets(&command.key, &found, entropy) {
             effects.push(Effect::Lost(command.key.clone()));
-            // With its old sum the leaf would pass for equal to those of the other owners.
+            // With its old sum, the leaf would appear equal to the other owners' leaves.
             self.pipeline
                 .trees
                 .replace(&command.key, Replaced::Unreadable, None);
@@ -446,7 +443,8 @@ impl<A: Clone> Replica<A> {
             }
             Decision::Store(record) => {
                 if is_corrupt && !failpoints::is_planted(PlantedBug::ClaimForgottenDots) {
-                    // An exchange may have ended since it was found, and have shown what it held.
+                    // An exchange may have ended since the corruption was found, so the clock may cover the lost dots
+                    // again.
                     let origin = self.policy.origin();
                     self.policy.renew_origin(entropy);
                     self.lose(command, origin, effects);
@@ -474,7 +472,7 @@ impl<A: Clone> Replica<A> {
                 effects.push(command.reply(ReplicaReply::Prepared(prepared)));
                 let change = Some(Change { replaced, record });
                 self.pipeline.store(command, change, effects);
-                // Not before its record is in the batch: an earlier one may have been submitted.
+                // Only after the record is in the batch: an earlier batch may have been submitted meanwhile.
                 minted
                     .into_iter()
                     .for_each(|dot| self.pipeline.clocks.minted(dot));

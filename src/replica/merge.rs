@@ -1,7 +1,7 @@
-//! The merge of a record from another replica into the local one, with what either side has processed.
+//! Merges a record from another replica into the local record, using the slice clocks of both sides.
 //!
-//! A clock proves a write obsolete where the record that replaced it is gone: its owner has processed the dot
-//! and lacks it (REPLICATION.md, section 5).
+//! A slice clock proves a write obsolete even after the record that replaced it is purged: the clock's owner has
+//! processed the dot and no longer holds the version (REPLICATION.md, section 5).
 
 use bytes::Bytes;
 
@@ -15,8 +15,8 @@ use crate::version::{ConflictRule, Dot, Losses, Record, RecordError};
 pub(super) struct Processed<'a>(Option<(&'a Clocks, SliceId)>);
 
 impl<'a> Processed<'a> {
-    /// For the key of a command. A fallback gives its records away, so it can't tell an obsolete write from
-    /// one that it no longer holds.
+    /// For the key of a command. A fallback removes its records after handoff, so it can't tell an obsolete write from
+    /// a delivered one.
     pub(super) fn of<A>(command: &Command<A>, clocks: &'a Clocks) -> Self {
         let is_owner = command.stands_in_for.is_none();
         Self(is_owner.then(|| (clocks, command.key.slice())))
@@ -32,14 +32,14 @@ impl<'a> Processed<'a> {
             .is_some_and(|(clocks, slice)| clocks.covers(slice, dot))
     }
 
-    /// Whether every owner has processed a dot of a slice.
+    /// Whether a dot is at or below the slice's GC watermark: every owner has processed it.
     pub(super) fn is_at_floor(&self, slice: SliceId, dot: Dot) -> bool {
         self.0
             .is_some_and(|(clocks, _)| clocks.is_at_floor(slice, dot))
     }
 
-    /// Whether every attempt of the write with this dot has ended and is known here. The floor proves it, unless
-    /// this store has lost a record since.
+    /// Whether every attempt of the write with this dot has ended and is known here. The GC watermark proves this,
+    /// unless this store has lost a record since.
     pub(super) fn has_ended(&self, dot: Dot) -> bool {
         let is_at_floor = self
             .0
@@ -47,14 +47,14 @@ impl<'a> Processed<'a> {
         is_at_floor && self.covers(dot) || failpoints::is_planted(PlantedBug::DropDedupIdsAtOnce)
     }
 
-    /// Whether a counter was taken from a record: it was processed, and the record does not name its origin.
+    /// Whether a counter was pruned from a record: its dot was processed, and the record does not name its origin.
     pub(super) fn has_taken(&self, record: &Record, dot: Dot) -> bool {
         !record.history().knows(dot.origin) && self.covers(dot)
     }
 }
 
-/// Merges a record; `theirs` is the clock of the peer that had it, and `settle` gets the result beside the incoming record. Returns nothing
-/// if there is none to store: it is obsolete as a whole.
+/// Merges a record. `theirs` is the sending peer's clock; `settle` is called with the result and the incoming record.
+/// Returns `None` if the whole record is obsolete, so that nothing is stored.
 pub(super) fn merge(
     rule: ConflictRule,
     local: Option<&Bytes>,
@@ -104,8 +104,8 @@ pub(super) fn merge(
 
 /// Whether the clock of an owner that lacks a version proves the version obsolete.
 ///
-/// A closed origin also covers writes that no owner has received. An owner that still has the value which such a write
-/// replaces can't have processed the write: without its version the history would erase that value (decision 69).
+/// A closed origin also covers writes that no owner received. An owner that still has the value such a write replaces
+/// can't have processed the write: without its version, its history would erase that value (decision 69).
 fn proves_obsolete(covers: impl Fn(Dot) -> bool, dot: Dot, replaces_a_value: bool) -> bool {
     let is_closed = || {
         covers(Dot {

@@ -8,7 +8,7 @@ use crate::util::UnorderedMap;
 /// A record that is not committed, with the ticket of its batch.
 #[derive(Clone, Debug)]
 pub(super) struct Unwritten {
-    /// Nothing if the batch removes the record.
+    /// `None` if the batch removes the record.
     pub(super) record: Option<Bytes>,
     pub(super) ticket: Ticket,
 }

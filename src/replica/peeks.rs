@@ -1,15 +1,15 @@
 //! Whether a command should look into the store's memory before it goes to the disk.
 //!
-//! A peek that fails has searched the filters and an index, and the load searches them again. With data far larger
-//! than the caches nearly all fail.
+//! A failed peek has searched the Bloom filters and an index, and the load then searches them again. With data far
+//! larger than the caches, nearly all peeks fail.
 
-/// Failures that successes have not made up for, from which peeks are left out.
+/// Peeks are skipped once this many failures are not offset by successes.
 const DEBT_MAX: u8 = 64;
 
-/// The failures that one success makes up for: peeks go on while a quarter of them succeed.
+/// The failures that one success offsets: peeks continue while a quarter of them succeed.
 const SUCCESS_WORTH: u8 = 3;
 
-/// The peeks left out before one shows whether the caches have become useful.
+/// The number of peeks skipped before one tests whether the caches hit again.
 const SKIPPED: u8 = 32;
 
 /// The outcomes of the last peeks.
@@ -20,7 +20,6 @@ pub(super) struct Peeks {
 }
 
 impl Peeks {
-    /// Whether to leave out the next one.
     pub(super) fn skips_next(&mut self) -> bool {
         let left = self.skips.checked_sub(1);
         self.skips = left.unwrap_or(0);

@@ -39,12 +39,12 @@ pub(super) struct Pipeline<A> {
     shard: ShardId,
     /// The newest record of every key whose batch is not committed.
     overlay: Overlay,
-    /// Recently used records. Those of keys that the overlay lacks are written.
+    /// Recently used records. A cached record is committed unless its key is in the overlay.
     cache: RecordCache,
     hints: HintWriter,
-    /// The trees of the slices, which every change of a record updates.
+    /// The Merkle trees of the slices, updated by every change of a record.
     pub(super) trees: Forest,
-    /// What was processed in each slice.
+    /// The slice clocks: the dots processed in each slice.
     pub(super) clocks: Clocks,
     open: Option<OpenBatch>,
     /// The open batch and the submitted ones.
@@ -132,17 +132,17 @@ impl<A: Clone> Pipeline<A> {
         self.observed = true;
     }
 
-    /// Takes the time and the room for new hints.
+    /// Sets the time and the quota for new hints.
     pub(super) fn update_hints(&mut self, now: WallTime, quota: &Arc<HintQuota>) {
         self.hints.update(now, quota);
     }
 
-    /// Whether there is room for the hint of a record that this replica stores in place of an owner.
+    /// Whether the hint quota lets this replica be a fallback for an owner.
     pub(super) fn may_stand_in(&self, owner: NodeId, key: &StoredKey) -> bool {
         self.hints.may_stand_in(owner, key)
     }
 
-    /// The hints that were over the bound.
+    /// The number of hints refused as over the quota.
     pub(super) fn hints_refused(&self) -> u64 {
         self.hints.refused
     }
@@ -173,7 +173,7 @@ impl<A: Clone> Pipeline<A> {
     }
 
     pub(super) fn prefetch(&self, commands: &[Command<A>]) {
-        // Their leaves answer most of the others.
+        // Most digest reads are answered from the Merkle leaf, without the record.
         let is_compared = |command: &&Command<A>| matches!(command.action, Action::Read(Some(_)));
         let needing_records = commands.iter().filter(|command| !is_compared(command));
         self.cache
@@ -240,8 +240,8 @@ impl<A: Clone> Pipeline<A> {
         }
     }
 
-    /// Changes the hints of a record, and replies once that is written. No client waits for it, so it
-    /// causes no sync. A hint stands for whatever record the key has.
+    /// Changes the hints of a record, and replies once the change is written. No client waits for it, so it causes no
+    /// sync. A hint refers to the key's current record, not to one version.
     pub(super) fn change_hints(
         &mut self,
         command: &Command<A>,
@@ -251,11 +251,11 @@ impl<A: Clone> Pipeline<A> {
     ) {
         let (key, stored) = (&command.key, ReplicaReply::Stored(Ok(())));
         if change.removes_record && self.overlay.get(key).is_some() {
-            // It was put again meanwhile, and the hint of that put is the same entry.
+            // The key was written again meanwhile, and the new write's hint is the same entry.
             return effects.push(command.reply(stored));
         }
         let durability = match change.missed_by {
-            // A hint that is back after a power cut only repeats a delivery.
+            // A hint that reappears after a power cut only repeats a delivery.
             [] => Durability::Buffered,
             _ => Durability::SyncLater,
         };
@@ -272,7 +272,7 @@ impl<A: Clone> Pipeline<A> {
         }
     }
 
-    /// Removes a record that is written, and replies once that is, too.
+    /// Purges a committed record, and replies once the removal is committed.
     pub(super) fn purge(
         &mut self,
         command: &Command<A>,
@@ -293,17 +293,17 @@ impl<A: Clone> Pipeline<A> {
         self.remove(key, replaced, ticket);
     }
 
-    /// Forgets a record whose removal is in a batch.
+    /// Drops a record from memory once its removal is in a batch.
     fn remove(&mut self, key: &StoredKey, replaced: Replaced, ticket: Ticket) {
         let committing = self.batches.entry(ticket).or_default();
         committing.keys.push(key.clone());
         self.trees.replace(key, replaced, None);
         self.overlay.insert(key.clone(), None, ticket);
-        // Else an equal record that comes later would count as written.
+        // Otherwise an equal record that arrives later would count as committed.
         self.cache.remove(key);
     }
 
-    /// Removes marks of slices that an owner has compared since. Nobody waits for it.
+    /// Removes dirty slices that their owner has repaired since. Sends no reply.
     pub(super) fn remove_dirty_slices(
         &mut self,
         marks: &[DirtySlice],
@@ -318,7 +318,7 @@ impl<A: Clone> Pipeline<A> {
         }
     }
 
-    /// Joins the clocks that a peer had, once everything before is written. Nobody waits for it.
+    /// Joins a peer's clocks, once all earlier batches are written. Sends no reply.
     pub(super) fn join_clocks(
         &mut self,
         clocks: &[(SliceId, Arc<SliceClock>)],
@@ -331,7 +331,7 @@ impl<A: Clone> Pipeline<A> {
         }
     }
 
-    /// Notes that a record is lost: the clock of its slice begins again, before anything replaces it.
+    /// Notes that a record is lost: resets the clock of its slice before the record is replaced.
     pub(super) fn lose(&mut self, key: &StoredKey, origin: Origin, effects: &mut Vec<Effect<A>>) {
         self.clocks.lose(key.slice(), origin);
         if self.open.is_none() {
@@ -339,13 +339,12 @@ impl<A: Clone> Pipeline<A> {
         }
     }
 
-    /// Puts the record into the open batch, or replaces an older one of its key: a key that is written
-    /// again and again takes one record of a batch.
+    /// Puts the record into the open batch, replacing an older record of its key: a hot key takes one entry per batch.
     fn queue(&mut self, key: &StoredKey, record: Bytes, ticket: Ticket, observed: bool) {
         let older = self
             .overlay
             .insert(key.clone(), Some(record.clone()), ticket);
-        // Now, since the read before the write has just fetched the entry from memory.
+        // Insert now: the read before the write has just brought the entry into the CPU cache.
         match failpoints::is_planted(PlantedBug::SkipTheOverlay) {
             false => self.cache.insert(key, &record),
             true => self.cache.remove(key),

@@ -48,7 +48,7 @@ impl Found {
         }
     }
 
-    /// What a write replaces in the tree of the slice.
+    /// The record that a write replaces in the slice's Merkle tree.
     pub(super) fn replaced(&self) -> Replaced {
         match self {
             Self::Nothing => Replaced::Nothing,
@@ -79,7 +79,7 @@ pub(super) enum Decision<'a> {
     Write(Box<Prepared>),
     /// Change the hints of the delivered record, or remove it.
     ChangeHints(HintChange<'a>),
-    /// Remove the record: the clocks of all owners say as much.
+    /// Purge the tombstone: the slice clocks of all owners cover its history.
     Purge,
 }
 
@@ -104,7 +104,7 @@ pub(super) struct Policy {
     read_bytes: usize,
     pub(super) counters: ReplicaCounters,
     pub(super) disk: Option<DiskUsage>,
-    /// The stamp to which the write or record of the last decision has lost.
+    /// The stamp that outranked the write or record of the last decision.
     pub(super) outranked: Option<Stamp>,
 }
 
@@ -177,16 +177,16 @@ impl Policy {
             Action::Repair(record) => self.repair(command, record, found, clocks),
             Action::Write(write) => self.write(command, write, found, clocks),
             Action::Delivered(delivery) => Self::delivered(delivery, &found),
-            // The machine does these before it looks for the record.
+            // The replica machine handles these actions before it looks up the record.
             Action::RecordHints(_) | Action::HasProcessed(_) => {
                 Decision::Reply(ReplicaReply::Stored(Ok(())))
             }
         }
     }
 
-    /// Draws a new origin if a record is found corrupt, since it may have carried a dot of this shard. Returns
-    /// whether it has. The same record found corrupt again can't have a dot of the new origin, and each origin
-    /// stays for ever in the records it writes.
+    /// Draws a new origin if a record is found corrupt, since it may have carried a dot of this shard. Returns whether
+    /// an origin was drawn. A record found corrupt again costs no further origin: it can't have a dot of the new
+    /// origin, and each origin enlarges the records that it writes.
     pub(super) fn forgets(
         &mut self,
         key: &StoredKey,
@@ -212,8 +212,8 @@ impl Policy {
         self.counters.origins += 1;
     }
 
-    /// Removes a record without values, or the ghosts of another one, unless it has changed since it was found
-    /// settled.
+    /// Purges a tombstone, or prunes a live record's dedup ids, unless the record has changed since it was found at or
+    /// below the GC watermark.
     fn purge(clock: &SliceClock, found: &Found) -> Decision<'static> {
         let record = match found {
             Found::Record(record) => Record::decode_unchecked(record).ok(),
@@ -279,7 +279,7 @@ impl Policy {
         found: Found,
         clocks: &Clocks,
     ) -> Decision<'static> {
-        // A fallback has no peers to repair it, and what the corrupt record held counts for one place.
+        // A fallback has no peers to repair it, and its corrupt record counted for only one place.
         let found = match found {
             Found::Corrupt if command.stands_in_for.is_some() => Found::Nothing,
             found => found,
@@ -328,7 +328,7 @@ impl Policy {
         clocks: &Clocks,
     ) -> Decision<'static> {
         match found {
-            // Even an empty record: else the corrupt one stays.
+            // Store even an empty record, or the corrupt one would stay.
             Found::Corrupt if Record::decode(incoming).is_ok() => Decision::Store(incoming.clone()),
             Found::Corrupt => Decision::Reply(command.failure(ReplicaError::Malformed)),
             Found::Nothing | Found::Record(_) => {
@@ -383,7 +383,7 @@ impl Policy {
         }
     }
 
-    /// Takes old counters from the record of a write, and from its context.
+    /// Prunes old counters from the record of a write, and from its context.
     fn settle<A>(
         &mut self,
         command: &Command<A>,
@@ -419,7 +419,7 @@ impl Policy {
         let seal = write::seal_with(&self.secret, &command.key);
         let mut written = written.map_err(|refusal| refusal.answer(write, seal))?;
         if let Some(mut ended) = ended {
-            // An old context would hand on the ghosts that the scrub has taken from the record.
+            // An old context would reintroduce the dedup ids that the scrub has pruned from the record.
             if write.context.history.is_within(|dot| ours.has_ended(dot)) {
                 ended.add(&write.context.dedup_ids);
             }
@@ -462,9 +462,9 @@ impl Policy {
     }
 }
 
-/// The write without those counters of its context that were taken from the record: else its ghosts would count as
-/// newer than those of the record. If all were, its ghosts go, whose attempts have ended long ago: a write with an
-/// empty context would be another one.
+/// The write without the context's counters that were pruned from the record; otherwise the context's dedup ids would
+/// count as newer than the record's. If all were pruned, drops the dedup ids instead, whose attempts ended long ago: an
+/// empty context would change the meaning of the write.
 fn without_taken<'a>(
     write: &'a ClientWrite,
     existing: &Record,
@@ -487,8 +487,8 @@ fn without_taken<'a>(
     Cow::Owned(write)
 }
 
-/// Refuses a write to a record whose checksum matches but whose body does not decode: it was written
-/// wrong, and stays as it is for the scrub to report.
+/// Refuses a write to a record whose checksum matches but whose body does not decode. The record was encoded wrongly,
+/// and stays unchanged for the scrub to report.
 fn undecodable(error: RecordError) -> RequestError {
     let cause = error.to_string();
     RequestError::Malformed { kind: 0, cause }

@@ -1,8 +1,8 @@
-//! Records without the counters of origins that have long been replaced (REPLICATION.md, section 5).
+//! Pruning of version vectors: drops counters of origins whose versions were all replaced (REPLICATION.md, section 5).
 //!
-//! Each start of a node draws new origins, so a key that is written for years names more and more of them, and so
-//! does every context. A counter may go once no store can have a version of its origin any more: every owner has
-//! processed all that the record had seen when the last of them was gone.
+//! Each start of a node draws new origins, so the history of a key that is written for years keeps growing, and so does
+//! every context. A counter may be pruned once no store can hold a version of its origin: every owner has processed the
+//! history that the record had when the origin's last version was replaced.
 
 use std::collections::BTreeMap;
 
@@ -17,9 +17,9 @@ use crate::version::{Dot, History, Origin, Record};
 #[derive(Debug, Default)]
 pub(super) struct Pruning {
     keys: BTreeMap<StoredKey, Counters>,
-    /// Keys for which there was no room.
+    /// The number of keys refused because `keys` was full.
     refused: usize,
-    /// Records that have lost counters.
+    /// The number of records that were pruned.
     pub(super) settled: u64,
 }
 
@@ -28,15 +28,15 @@ pub(super) type Last = BTreeMap<Origin, u64>;
 
 #[derive(Debug)]
 struct Counters {
-    /// What the record had seen at some time …
+    /// The record's history when the key was added.
     seen: History,
-    /// … and the origins of which it had no version by then.
+    /// The origins that had no version left at that time.
     replaced: Last,
 }
 
 impl Pruning {
-    /// Takes counters from a record that has many, and returns them. `before` is the record before the change;
-    /// every owner has processed the dots at the floor of a slice.
+    /// Prunes counters from a record that has many, and returns the pruned counters. `before` is the record before the
+    /// change. `is_at_floor` tells whether a dot is at or below the slice's GC watermark.
     pub(super) fn settle(
         &mut self,
         key: &StoredKey,
@@ -63,7 +63,7 @@ impl Pruning {
         settled
     }
 
-    /// Adds a key, if there is room.
+    /// Adds a key, unless `keys` is full.
     fn add(
         &mut self,
         key: &StoredKey,
@@ -73,7 +73,7 @@ impl Pruning {
         if self.keys.len() >= PRUNING_KEYS_MAX {
             self.refused += 1;
             if self.refused.is_multiple_of(PRUNING_KEYS_MAX) {
-                // Their next write settles them without it.
+                // Evict the keys that are at or below the GC watermark: their next write prunes them without an entry.
                 self.keys.retain(|key, counters| {
                     let seen = &counters.seen;
                     !seen.is_within(|dot| is_at_floor(key.slice(), dot))

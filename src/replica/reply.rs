@@ -45,22 +45,18 @@ pub enum ReplicaError {
     /// The node does not own the partition in its view.
     #[error("the replica does not own the partition")]
     NotOwner,
-    /// The replica has no room for the hint that a record of another owner needs.
+    /// The hint quota is used up, so the replica can't act as a fallback.
     #[error(
-        "no room for more hints: cartwheel hints shows their bytes, repair.hint_owner_bytes_max and \
-         repair.hint_bytes_max bound them"
+        "hint quota exceeded: check `cartwheel hints`; the limits are repair.hint_owner_bytes_max \
+         and repair.hint_bytes_max"
     )]
     HintsFull,
     /// The replica's disk is below a watermark, and the record adds a value.
     #[error("the disk has {} bytes free, with a reserve of {}", .0.free_bytes, .0.reserve_bytes)]
     DiskFull(DiskUsage),
-    /// The record was on its way for so long that owners may have forgotten what has replaced it.
-    #[error("the record was on its way for {age_ms} ms, and is taken for {life_ms} ms")]
-    Late {
-        /// The age of the message.
-        age_ms: u64,
-        life_ms: u64,
-    },
+    /// The record was in flight for so long that the owners may have purged a tombstone that replaces it.
+    #[error("the record was in flight for {age_ms} ms, over the limit of {life_ms} ms")]
+    Late { age_ms: u64, life_ms: u64 },
     /// The record is too large to send.
     #[error("a record of {len} bytes is over the limit of {limit} between nodes")]
     RecordTooLarge { len: u64, limit: u64 },

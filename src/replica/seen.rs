@@ -1,6 +1,6 @@
-//! Keys that were asked for lately, by a few bits each.
+//! Approximate set of recently requested keys, with a few bits per key.
 
-/// Remembers about as many keys as it has marks; each key may displace an earlier one. It errs for one key in 65 536.
+/// Holds about one key per slot; a key may displace an earlier one. One lookup in 65 536 is a false positive.
 #[derive(Debug, Default)]
 pub(super) struct Seen {
     marks: Vec<u16>,

@@ -7,7 +7,7 @@ use crate::version::{Record, RequestId, Stamp, Value};
 /// A put exceeds every stamp that its context covers. A delete with a context removes the values it covers and nothing
 /// newer, so it gets their stamp.
 ///
-/// The stamp of the record counts only where the client has issued none: a late attempt must lose to later writes.
+/// The record's stamp counts only if the client has issued no stamp: a late attempt must lose to later writes.
 pub(super) fn stamp_of(write: &ClientWrite, existing: Stamp) -> Stamp {
     let seen = write.context.stamp;
     if write.deletes_what_it_saw() && !failpoints::is_planted(PlantedBug::StampADeleteLikeAPut) {
@@ -27,7 +27,7 @@ pub(super) fn is_restamped(write: &ClientWrite, earlier: Stamp) -> bool {
     write.issued.is_some_and(|issued| issued.is_final) && stamp_of(write, Stamp::ZERO) > earlier
 }
 
-/// The stamp of a record's winner, unless that is the write with this stamp, or a delete by a client that has read it.
+/// The stamp of a record's winning version, unless the winner is this write, or a delete by a client that read it.
 pub(super) fn outranking(
     record: &Record,
     own: Stamp,

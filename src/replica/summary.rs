@@ -1,4 +1,5 @@
-//! What a coordinator tells other owners of its record, so that they need neither send nor read theirs (decision 67).
+//! The summary that a coordinator sends in a digest read, so that other owners need not send or read their record
+//! (decision 67).
 
 use serde::{Deserialize, Serialize};
 
@@ -9,10 +10,9 @@ use crate::version::Digest;
 /// The record of one replica in a few bytes. A replica with the same record replies `Same`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Summary {
-    /// The digest of the record.
     pub digest: Digest,
-    /// The sum of its leaf at the moment when the record was read; nothing if that is unknown. A replica with the same
-    /// sum has the same records in that leaf.
+    /// The sum of the record's Merkle leaf at the time of the read; `None` if unknown. A replica with the same sum has
+    /// the same records in that leaf.
     pub leaf: Option<LeafSum>,
 }
 

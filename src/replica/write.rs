@@ -18,12 +18,12 @@ pub(super) struct Written {
     /// Stamp of a last-writer-wins version.
     pub(super) stamp: Stamp,
     pub(super) context: Context,
-    /// Ghosts dropped for newer ones.
+    /// The number of dedup ids evicted by newer ones.
     pub(super) dedup_ids_dropped: usize,
 }
 
 impl Written {
-    /// Removes the ghosts whose writes have ended, from the context too: it would hand them on.
+    /// Removes the dedup ids of ended writes, also from the context, which would reintroduce them.
     pub(super) fn remove_dedup_ids(&mut self, ended: &EndedWrites) {
         self.record.remove_dedup_ids(ended);
         self.context.dedup_ids.remove(ended);
@@ -52,7 +52,8 @@ pub(super) fn repeat(mut record: Record, write: &ClientWrite, earlier: Earlier) 
         Earlier::Replaced => {
             let obsolete = obsolete_of(record.history(), record.versions());
             seen.history.join(&obsolete);
-            // They may include a delete without the dot of its value, which is then known by its id.
+            // The obsolete dots may include a delete but not the dot of its value, which only a dedup id then
+            // identifies.
             seen.dedup_ids.join(record.dedup_ids());
             (None, Stamp::ZERO)
         }
@@ -109,7 +110,7 @@ pub(super) enum Refusal {
     ContextRequired,
     /// The record would go over its limits.
     TooMany {
-        /// The record as it is.
+        /// The record before the write.
         existing: Box<Record>,
         /// Its size after the write.
         size: Size,
@@ -140,8 +141,8 @@ impl Refusal {
     }
 }
 
-/// Checks the limits of the record after a put, which counts itself. A delete only removes, and under
-/// last-writer-wins one value stays.
+/// Checks the limits of the record after a put, including the new value. A delete only removes values, and
+/// last-writer-wins keeps just one.
 fn check_limits(existing: &Record, write: &ClientWrite, rule: ConflictRule) -> Result<(), Refusal> {
     if rule == ConflictRule::Lww || write.value.is_none() {
         return Ok(());
@@ -160,7 +161,6 @@ fn check_limits(existing: &Record, write: &ClientWrite, rule: ConflictRule) -> R
     Err(Refusal::TooMany { existing, size })
 }
 
-/// The size of a record.
 pub(super) struct Size {
     siblings: usize,
     bytes: usize,
@@ -216,8 +216,8 @@ fn add_version(
     record.write(version, rule);
 }
 
-/// The client's context after its write. If no other version is left, it covers everything that the
-/// record has seen: some submitted context has covered that.
+/// The client's context after its write. If no other version is left, it covers the record's whole history: earlier
+/// writes' contexts have covered all of it.
 fn answered_context(
     record: &Record,
     seen: Context,
@@ -251,11 +251,11 @@ fn answered_context(
     }
 }
 
-/// Covers the counters up to a new dot if the client has seen every earlier dot of its origin on this key: the others went
-/// to other keys. So the context of a client that writes without reading does not grow.
+/// Covers all counters up to a new dot if the client has seen every earlier dot of that origin on this key: the
+/// remaining counters belong to other keys. So the context of a client that writes without reading does not grow.
 ///
-/// The dot of another client's write stays out even if it is obsolete: the context would carry it to replicas that still
-/// have what that write has replaced, and a read there would take the dot for proof of the write (decision 2).
+/// The dot of another client's write is excluded even if obsolete. The context would carry the dot to replicas that
+/// still hold the value which that write replaced, and a read there would take it as proof of the write (decision 2).
 fn close_gap(seen: &mut History, record: &Record, Dot { origin, counter }: Dot) {
     let has_seen_all = match failpoints::is_planted(PlantedBug::CoverTheWritesOfOthers) {
         true => record.dots().all(|dot| dot.origin != origin),

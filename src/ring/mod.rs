@@ -31,9 +31,9 @@ pub struct Target {
     pub key: Bytes,
     /// The key on disk.
     pub stored: StoredKey,
-    /// The nodes that hold it, and their fallbacks.
+    /// The owners of the key, and their fallbacks.
     pub placement: Placement,
-    /// Its owners by zone, as far as a request has to know.
+    /// The owners by zone, if the request needs them.
     pub zones: Zones,
 }
 
@@ -49,7 +49,7 @@ impl Ring {
         ring
     }
 
-    /// Another layout with its buckets. Those that only the layout before has go: the lineage of the new one may have others.
+    /// The ring with another layout and its buckets. The old layout's buckets are dropped: lineages may differ.
     #[must_use]
     pub fn with_layout(&self, layout: Layout) -> Self {
         let before = &self.layout.state().epoch.metadata.buckets;
@@ -60,7 +60,6 @@ impl Ring {
         Self::new(Arc::new(layout), kept.into_iter().chain(buckets))
     }
 
-    /// Adds a bucket.
     pub fn insert(&mut self, bucket: Bucket) {
         self.names.insert(bucket.id, bucket.name.clone());
         self.buckets.insert(bucket.name.clone(), Arc::new(bucket));
@@ -80,7 +79,6 @@ impl Ring {
         self.buckets.values()
     }
 
-    /// The bucket of a name.
     pub fn bucket(&self, name: &str) -> Result<&Arc<Bucket>, RequestError> {
         self.buckets
             .get(name)
@@ -92,7 +90,6 @@ impl Ring {
             })
     }
 
-    /// The bucket of an id.
     pub fn bucket_of(&self, id: BucketId) -> Option<&Arc<Bucket>> {
         self.buckets.get(self.names.get(&id)?)
     }
@@ -107,14 +104,14 @@ impl Ring {
         Ok(self.target(bucket, key))
     }
 
-    /// The shard that handles requests for a key, on a node with `shards` shards; nothing for an unknown bucket.
+    /// The shard that handles requests for a key, on a node with `shards` shards; `None` for an unknown bucket.
     pub fn shard_of(&self, bucket: &str, key: &[u8], shards: u16) -> Option<ShardId> {
         let hash = KeyHash::of(self.buckets.get(bucket)?.id, key);
         let partition = hash.partition(self.layout.partition_bits());
         Some(shard_of(partition, shards))
     }
 
-    /// The slices that two nodes own, whether they have records or not.
+    /// The slices that both nodes own, whether they have records or not.
     pub fn slices_of(&self, one: NodeId, other: NodeId) -> Vec<SliceId> {
         let shared = self.slices().filter(|slice| {
             let placement = self.placement(*slice);
@@ -136,7 +133,7 @@ impl Ring {
         })
     }
 
-    /// The nodes of a slice.
+    /// The owners and fallbacks of a slice.
     pub fn placement(&self, slice: SliceId) -> Placement {
         self.layout.placement(slice.partition, slice.n)
     }
@@ -148,12 +145,12 @@ impl Ring {
         is_new && self.layout.view().phase <= Phase::Copying
     }
 
-    /// Whether a change is open in which no member is lost.
+    /// Whether a layout change is open that force-removes no member.
     pub fn only_moves(&self) -> bool {
         self.layout.view().phase != Phase::Stable && self.layout.lost().is_empty()
     }
 
-    /// The owners of a slice but for one node.
+    /// The owners of a slice other than `node`.
     pub fn other_owners(&self, slice: SliceId, node: NodeId) -> Vec<NodeId> {
         let placement = self.placement(slice);
         let others = placement.owners().iter().filter(|owner| **owner != node);
@@ -211,7 +208,7 @@ impl Target {
         self.stored.slice().partition
     }
 
-    /// The owners in order of preference; those of both epochs while the slice moves.
+    /// The owners in order of preference; the old and new owners while the slice is transferred.
     pub fn owners(&self) -> &[NodeId] {
         self.placement.owners()
     }

@@ -12,8 +12,8 @@ pub enum Family {
     Objects = 1,
     /// Leaves of the Merkle trees and clocks of the slices.
     Trees = 2,
-    /// Hints: the records that an owner has missed, by [`super::HintKey`], and the slices that it has to
-    /// compare, by [`super::DirtySlice`].
+    /// The records that an owner has missed, by [`super::HintKey`], and the slices that it must repair, by
+    /// [`super::DirtySlice`].
     Hints = 3,
     /// The store's own identity, bucket policies, layouts.
     Meta = 4,
@@ -65,12 +65,11 @@ impl Batch {
         Self::default()
     }
 
-    /// Makes room for so many more changes.
+    /// Reserves capacity for this many more changes.
     pub fn reserve(&mut self, changes: usize) {
         self.entries.reserve(changes);
     }
 
-    /// Sets a key.
     pub fn put(&mut self, family: Family, key: Bytes, value: Bytes) {
         let value = Some(value);
         self.entries.push(BatchEntry { family, key, value });
@@ -91,7 +90,6 @@ impl Batch {
         0
     }
 
-    /// Removes a key.
     pub fn delete(&mut self, family: Family, key: Bytes) {
         let value = None;
         self.entries.push(BatchEntry { family, key, value });
@@ -107,12 +105,10 @@ impl Batch {
         self.entries.iter().map(BatchEntry::bytes).sum()
     }
 
-    /// The number of changes.
     pub fn len(&self) -> usize {
         self.entries.len()
     }
 
-    /// Whether the batch is empty.
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }

@@ -1,11 +1,11 @@
-//! The mark of a slice of which an owner has missed writes that no hint names.
+//! Dirty slice: a slice in which an owner has missed writes that have no hint.
 //!
 //! ```text
 //!   key     2 u8 | owner u64 | partition u16 | n u8      big-endian
 //!   value   time u64                                     of the last missed write
 //! ```
 //!
-//! It stands beside the hints ([`super::HintKey`]), since it replaces those over the bound.
+//! It shares the family of the hints ([`super::HintKey`]), since it replaces hints over the quota.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
@@ -13,12 +13,12 @@ use super::SliceId;
 use crate::key::PartitionId;
 use crate::node::NodeId;
 
-/// The first byte of every mark.
+/// The first byte of every dirty slice key.
 const TAG: u8 = 2;
 
 const LEN: usize = 12;
 
-/// A slice that an owner has to compare with the other owners.
+/// A slice that an owner must repair by anti-entropy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct DirtySlice {
     pub owner: NodeId,
@@ -35,7 +35,7 @@ impl DirtySlice {
         bytes.freeze()
     }
 
-    /// The range of the marks for an owner.
+    /// The key range of an owner's dirty slices.
     pub fn range_of(owner: NodeId) -> (Bytes, Bytes) {
         let first = |partition, n| {
             let partition = PartitionId(partition);

@@ -23,7 +23,6 @@ const PREFIX_LEN: usize = 9;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HintKey {
     pub owner: NodeId,
-    /// The key of the record.
     pub key: StoredKey,
 }
 
@@ -36,7 +35,6 @@ impl HintKey {
         bytes.freeze()
     }
 
-    /// Reads a stored form.
     pub fn parse(bytes: &Bytes) -> Result<Self, StoredKeyError> {
         let owner = bytes.strip_prefix(&[TAG]);
         let Some(owner) = owner.and_then(<[u8]>::first_chunk) else {
@@ -48,7 +46,7 @@ impl HintKey {
         })
     }
 
-    /// The range of the hints for an owner.
+    /// The key range of an owner's hints.
     pub fn range_of(owner: NodeId) -> (Bytes, Bytes) {
         let until = match owner.0.checked_add(1) {
             Some(next) => Bytes::copy_from_slice(&first(NodeId(next))),
@@ -69,7 +67,7 @@ pub fn hint_recorded(value: &[u8]) -> Option<WallTime> {
     Some(WallTime(u64::from_be_bytes(time)))
 }
 
-/// The first bytes of the hints for an owner.
+/// The key prefix of an owner's hints.
 fn first(owner: NodeId) -> [u8; PREFIX_LEN] {
     let mut bytes = [TAG; PREFIX_LEN];
     bytes[1..].copy_from_slice(&owner.0.to_be_bytes());

@@ -44,7 +44,6 @@ impl Identity {
         bytes.freeze()
     }
 
-    /// Reads the stored form.
     pub fn decode(mut stored: &[u8]) -> Result<Self, IdentityError> {
         let whole = stored;
         let len = stored.len();
@@ -84,20 +83,20 @@ impl Identity {
     }
 }
 
-/// A store of another node or cluster, or one unreadable for this version.
+/// A store that belongs to another node or cluster, or that this version can't read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum IdentityError {
     /// It holds another node's data.
     #[error("the store belongs to {found}, not to {wanted}")]
     AnotherNode {
-        /// The owner in the store.
+        /// The node named in the store.
         found: NodeId,
         wanted: NodeId,
     },
     /// It holds another cluster's data.
     #[error("the store belongs to cluster {found}, not to {wanted}")]
     AnotherCluster {
-        /// The owner in the store.
+        /// The cluster named in the store.
         found: ClusterId,
         wanted: ClusterId,
     },
@@ -106,10 +105,7 @@ pub enum IdentityError {
     UnknownFormat { found: u32, supported: u32 },
     /// The identity has a wrong length or checksum.
     #[error("the store's identity ({len} bytes) is damaged")]
-    Damaged {
-        /// The length of the stored identity.
-        len: usize,
-    },
+    Damaged { len: usize },
 }
 
 #[cfg(test)]

@@ -41,7 +41,7 @@ pub use unfinished::{Delivery, Loaded, Unfinished};
 pub enum Durability {
     /// Written to the kernel: a crash of the process loses nothing, a power cut may.
     Buffered,
-    /// As `Buffered`, but synced by the next group commit, without anyone waiting.
+    /// As `Buffered`, and synced by the next group commit; the completion does not wait for that sync.
     SyncLater,
     /// On the disk: the log was synced after it was written.
     Synced,
@@ -103,10 +103,10 @@ pub enum Peek {
 
 /// Writes batches and completes them at the requested durability.
 ///
-/// Batches of one shard are written and completed in the order of their submission: one that waits for a
-/// sync delays those behind it, whatever their durability. A failed write or sync fails the store
-/// permanently: it is never retried, every later submission completes as `Failed` or not at all, and
-/// reads fail too, since memory may hold data that the disk does not.
+/// Batches of one shard are written and completed in submission order: a batch that waits for a sync delays later
+/// batches, whatever their durability. A failed write or sync fails the store permanently: it is never retried, every
+/// later submission completes as `Failed` or not at all, and reads fail too, since memory may hold data that the disk
+/// does not.
 ///
 /// The queue is unbounded: the caller limits its batches in flight.
 pub trait Committer: Send + Sync {
@@ -129,7 +129,7 @@ pub trait ReplicaStore: Committer {
     /// Reads, from disk if need be; completes as `Loaded` to the shard's sink.
     fn load(&self, shard: ShardId, ticket: Ticket, family: Family, key: Bytes);
 
-    /// Loads several keys; each completes by itself.
+    /// Loads several keys; each completes separately.
     fn load_each(&self, shard: ShardId, family: Family, loads: Vec<(Ticket, Bytes)>) {
         for (ticket, key) in loads {
             self.load(shard, ticket, family, key);
@@ -173,22 +173,18 @@ impl StoreError {
         }
     }
 
-    /// Whether the store's files are damaged: another attempt fails, too.
+    /// Whether the store's files are damaged, so that a retry would fail too.
     pub fn is_damage(&self) -> bool {
         self.operation == StoreOperation::Verify
     }
 }
 
-/// An operation of a store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StoreOperation {
-    /// Opening it.
     Open,
-    /// Reading a value.
     Read,
-    /// Comparing what was read with its checksum, or decoding it.
+    /// Verifying a checksum, or decoding a value.
     Verify,
-    /// Writing a batch.
     Write,
     /// Syncing the log.
     Sync,
@@ -199,7 +195,7 @@ impl fmt::Display for StoreOperation {
         out.write_str(match self {
             Self::Open => "open",
             Self::Read => "read",
-            Self::Verify => "verify what it has read",
+            Self::Verify => "verify stored data",
             Self::Write => "write",
             Self::Sync => "sync",
         })

@@ -48,7 +48,7 @@ impl Range {
     }
 }
 
-/// The first possible key behind a key; the first of all for an empty one.
+/// The smallest key after `key`; the smallest of all keys if `key` is empty.
 pub fn successor(key: &[u8]) -> Bytes {
     if key.is_empty() {
         return Bytes::new();

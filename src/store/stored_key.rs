@@ -15,7 +15,7 @@ use crate::key::{BucketId, KeyHash, PartitionId};
 /// The bytes before the key itself.
 const PREFIX_LEN: usize = 15;
 
-/// The keys of one partition whose buckets have the same n.
+/// The keys of one partition whose buckets have the same replication factor (n).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct SliceId {
     pub partition: PartitionId,
@@ -28,7 +28,6 @@ pub struct SliceId {
 pub struct StoredKey(Bytes);
 
 impl StoredKey {
-    /// Builds the stored form.
     pub fn new(slice: SliceId, hash: KeyHash, bucket: BucketId, key: &[u8]) -> Self {
         let mut bytes = BytesMut::with_capacity(PREFIX_LEN + key.len());
         bytes.put_u16(slice.partition.0);
@@ -39,7 +38,6 @@ impl StoredKey {
         Self(bytes.freeze())
     }
 
-    /// Reads a stored form.
     pub fn parse(bytes: Bytes) -> Result<Self, StoredKeyError> {
         let stored = Self(bytes);
         match stored.0.len() {
@@ -48,7 +46,6 @@ impl StoredKey {
         }
     }
 
-    /// The slice the record belongs to.
     pub fn slice(&self) -> SliceId {
         SliceId {
             partition: PartitionId(u16::from_be_bytes(self.field(0))),
@@ -87,7 +84,7 @@ impl StoredKey {
         let first = |slice: u32| Bytes::copy_from_slice(&slice.to_be_bytes()[1..]);
         let number = (u32::from(slice.partition.0) << 8) | u32::from(slice.n);
         if number == 0x00ff_ffff {
-            // No three-byte number is left behind the last slice.
+            // The last slice has no three-byte successor.
             return (first(number), Bytes::from_static(&[0xff; 4]));
         }
         (first(number), first(number + 1))

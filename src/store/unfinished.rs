@@ -5,8 +5,8 @@
 //!            └─ after_write ────┘└─ after_sync ───────┘
 //! ```
 //!
-//! A batch that waits for a sync delays those behind it: a shard's batches complete in the order of
-//! their submission, whatever their durability. Shards don't delay each other.
+//! A batch that waits for a sync delays later batches: a shard's batches complete in submission order, whatever their
+//! durability. Shards don't delay each other.
 
 use std::collections::VecDeque;
 use std::ptr;

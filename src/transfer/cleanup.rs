@@ -5,7 +5,7 @@ use crate::layout::{Phase, View};
 
 #[derive(Debug, Default)]
 pub struct Cleanup {
-    /// The view of the last pass, if that delivered all records that it found.
+    /// The view of the last pass, if the pass delivered all records that it found.
     done: Option<View>,
 }
 
@@ -17,7 +17,7 @@ impl Cleanup {
         has_changed && (self.done != Some(view) || !(is_member && has_hints))
     }
 
-    /// Returns the epoch in which the node is drained, or 0. Only a pass that finds no record proves that.
+    /// Returns the epoch in which the node is drained, or 0. Only a pass that finds no record proves it drained.
     pub fn passed(&mut self, view: View, pass: Delivered) -> u64 {
         self.done = (pass.tried == pass.delivered).then_some(view);
         if pass.tried == 0 { view.epoch } else { 0 }

@@ -1,9 +1,9 @@
-//! Whether a store has every acknowledged write: its mark, and the rebuild that ends with a new one.
+//! Whether a store has every acknowledged write: its store state, and the rebuild that makes it complete.
 //!
 //! ```text
-//!   new ── no slice is missing: complete ──► marked ── the mark is saved: end ──► replies to all reads
-//!    ▲                                         │                                   │
-//!    └───────────── a peer remembers more than the store has: check ◄──────────────┘
+//!   rebuilding ── no slice is missing: complete ──► unsaved ── the state is saved: end ──► replies to all reads
+//!    ▲                                                │                                     │
+//!    └──────────────────── a peer remembers more than the store has: check ◄────────────────┘
 //! ```
 
 use super::{Rebuild, SliceState, StoreState};
@@ -12,19 +12,19 @@ use crate::repair::Exchanged;
 use crate::ring::Ring;
 use crate::store::{SliceId, StoreAge};
 
-/// The mark of a store and the progress of its rebuild. A loss changes both at once.
+/// The store state and the progress of the rebuild. A detected loss changes both at once.
 #[derive(Debug)]
 pub struct Completeness {
     node: NodeId,
-    /// The mark, which may not be saved yet.
+    /// May not be saved yet.
     pub store_state: StoreState,
-    /// What the rebuild knows of other owners.
+    /// The rebuild's progress with the other owners.
     pub progress: Rebuild,
     is_rebuilding: bool,
 }
 
 impl Completeness {
-    /// The state of a node's store that has this mark on its disk.
+    /// `store_state` is the state on the node's disk.
     pub fn new(node: NodeId, store_state: StoreState) -> Self {
         let mut progress = Rebuild::new(node);
         if store_state.has_lost {
@@ -38,7 +38,7 @@ impl Completeness {
         }
     }
 
-    /// Whether the store is new or was rolled back, and no saved mark says yet that it is complete.
+    /// Whether the store started empty or was rolled back, and no saved store state says yet that it is complete.
     pub fn is_rebuilding(&self) -> bool {
         self.is_rebuilding
     }
@@ -60,7 +60,7 @@ impl Completeness {
         }
     }
 
-    /// The state of a slice while the store is new.
+    /// The state of a slice while the store is rebuilding.
     pub fn state_of(&self, ring: &Ring, slice: SliceId) -> SliceState {
         let layout = ring.layout();
         if self.store_state.is_behind(layout) {
@@ -71,7 +71,7 @@ impl Completeness {
         self.progress.state(slice, owners, w, layout.lost())
     }
 
-    /// Marks the store as complete if all its slices are. Returns whether it has: the mark has to be saved then.
+    /// Sets the store complete if all its slices are. Returns true if so: the store state has to be saved then.
     pub fn complete(&mut self, ring: &Ring) -> bool {
         let mut slices = ring.slices_of(self.node, self.node).into_iter();
         if !self.is_rebuilding
@@ -86,7 +86,7 @@ impl Completeness {
         true
     }
 
-    /// Notes that the mark is saved. The store stays new if a loss was found meanwhile.
+    /// Notes that the store state is saved. The store keeps rebuilding if a loss was found meanwhile.
     pub fn end(&mut self) {
         self.is_rebuilding = !self.store_state.is_complete;
     }

@@ -1,8 +1,7 @@
-//! The slices that a node takes over in a change of the layout (REPLICATION.md, section 9).
+//! The transfers of the slices that a node gains in a layout change (REPLICATION.md, section 9).
 //!
-//! An old owner that has reached the phase of copying counts for no write that the new owners may miss. So the
-//! records of so many old owners that one of them has each earlier write, read after that, are all that a new owner
-//! needs.
+//! Once an old owner has reached the copying phase, it counts for no write that the new owners may miss. So a new owner
+//! needs only the records, read after that point, of enough old owners that one of them has each earlier write.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,11 +14,11 @@ use crate::repair::Exchanged;
 use crate::ring::Ring;
 use crate::store::SliceId;
 
-/// What a node has copied of its new slices.
+/// The progress of a node's incoming transfers.
 #[derive(Clone, Debug, Default)]
 pub struct Rebalance {
     epoch: u64,
-    /// By slice, the old owners whose records are merged, and whether these were all that they had.
+    /// By slice, the old owners whose records are merged, and whether each owner could read all its records.
     merged: BTreeMap<SliceId, BTreeMap<NodeId, bool>>,
     /// The peers whose records were asked for, with or without success.
     asked: BTreeSet<NodeId>,
@@ -31,13 +30,12 @@ impl Rebalance {
         gained(ring, node).map(|moved| moved.slice).collect()
     }
 
-    /// The old owners of these slices that are not force-removed.
+    /// The old owners of the gained slices that are not force-removed.
     pub fn sources(ring: &Ring, list: &MemberList, node: NodeId) -> BTreeSet<NodeId> {
         let sources = gained(ring, node).flat_map(|moved| moved.from);
         sources.filter(|source| !list.is_lost(*source)).collect()
     }
 
-    /// Takes an exchange with a peer.
     pub fn exchanged(&mut self, peer: NodeId, view: View, exchanged: &Exchanged) {
         let (epoch, phase) = (view.epoch, Phase::Copying);
         if view.phase == Phase::Stable || exchanged.view < (View { epoch, phase }) {
@@ -46,8 +44,8 @@ impl Rebalance {
         self.follow(epoch);
         self.asked.insert(peer);
         if exchanged.state != RebuildState::Complete || !exchanged.knows_all {
-            // The peer may have lost writes that were acknowledged with its help, or has slices of a bucket that this
-            // node has not heard of.
+            // The peer may have lost writes that it had acknowledged, or has slices of a bucket that this node has not
+            // heard of.
             return;
         }
         for slice in &exchanged.readable {
@@ -56,7 +54,7 @@ impl Rebalance {
         }
     }
 
-    /// Takes an exchange with a peer that has failed.
+    /// Notes that an exchange with a peer has failed.
     pub fn failed(&mut self, peer: NodeId, view: View) {
         if view.phase == Phase::Copying {
             self.follow(view.epoch);
@@ -72,7 +70,7 @@ impl Rebalance {
         }
     }
 
-    /// The slices that a node takes over in the open change and has not copied.
+    /// The number of slices that a node gains in the open change and has not received yet.
     pub fn missing(&self, ring: &Ring, list: &MemberList, node: NodeId) -> usize {
         let is_open = self.epoch == ring.layout().view().epoch;
         let missing =
@@ -80,10 +78,10 @@ impl Rebalance {
         missing.count()
     }
 
-    /// Of n old owners, one of any n − w + 1 has a write. Once all are merged there is nobody left to ask, though some
-    /// of their records be corrupt, and some owners declared lost.
+    /// Of n old owners, any n − w + 1 include one that has a given write. Once all old owners are merged or
+    /// force-removed, the transfer is complete even if some records were corrupt: no other source is left.
     ///
-    /// A request may have named a lower w. So each old owner is asked once, and holds nothing up if it is down.
+    /// A request may have used a lower w. So each old owner is asked once, but blocks nothing if it is down.
     fn has_copied(&self, moved: &Move, ring: &Ring, list: &MemberList) -> bool {
         let merged = self.merged.get(&moved.slice);
         let merged = |owner: &NodeId| merged.and_then(|merged| merged.get(owner)).copied();
@@ -100,7 +98,7 @@ impl Rebalance {
     }
 }
 
-/// The slices that a node takes over in the open change.
+/// The slices that a node gains in the open change, with their owners.
 fn gained(ring: &Ring, node: NodeId) -> impl Iterator<Item = Move> {
     ring.moves().filter(move |moved| {
         let mut gaining = moved.gaining();

@@ -1,13 +1,13 @@
 //! The rebuild of a store that has lost data (REPLICATION.md, sections 4 and 5).
 //!
 //! ```text
-//!   new store ── some owner has data ───► merge the records of enough owners ──► reply to reads
-//!             └─ all that are up are new ► merge theirs: a new cluster, which replies at once
+//!   empty store ── some owner has data ───────────► merge the records of enough owners ──► reply to reads
+//!               └─ all that are up are rebuilding ► merge their records: a new cluster, which replies at once
 //! ```
 //!
-//! An acknowledged write is on w owners. Were an empty store to reply "not found", a read could meet it and the
-//! owners that had missed the write. So it replies to no read of a slice before it has merged the records of so
-//! many owners that one of them must have had the write.
+//! An acknowledged write is on w owners. If an empty store replied "not found", a read quorum could consist of that
+//! store and the owners that missed the write. So a rebuilding store serves no read of a slice until it has merged the
+//! records of enough owners that one of them must have the write.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,35 +16,34 @@ use crate::node::NodeId;
 use crate::repair::Exchanged;
 use crate::store::SliceId;
 
-/// What a new store knows of the other owners.
+/// The progress of a rebuilding store with the other owners.
 #[derive(Clone, Debug)]
 pub struct Rebuild {
     node: NodeId,
-    /// Whether it had writes that it lacks. Else the whole cluster may be new.
+    /// Whether the store is known to have lost writes. Otherwise the whole cluster may be new.
     has_lost: bool,
-    /// By node, whether its store was new when it last connected.
+    /// By peer, whether its store was rebuilding when it last connected.
     peers: BTreeMap<NodeId, bool>,
-    /// Those that had nothing to merge when they connected.
+    /// The peers that had nothing to merge when they connected.
     empty: BTreeSet<NodeId>,
-    /// Those that an operator has removed. The layout says so only from the next commit on, which may wait for this store.
+    /// The force-removed peers. The layout shows a removal only after the next commit, which may wait for this store.
     pub removed: BTreeSet<NodeId>,
-    /// By slice, the peers whose records are merged, and whether they had all of them and could read them.
+    /// By slice, the peers whose records are merged, and whether each peer was complete and could read all its records.
     merged: BTreeMap<SliceId, BTreeMap<NodeId, bool>>,
 }
 
-/// The state of a slice in a new store.
+/// The state of a slice in a rebuilding store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SliceState {
-    /// It may lack an acknowledged write.
+    /// The slice may lack an acknowledged write.
     Missing,
-    /// It has all that the owners have that were ever up, and these may be new themselves.
+    /// The slice has the records of all owners that were ever up, and these owners may be rebuilding too.
     First,
-    /// It has every acknowledged write.
+    /// The slice has every acknowledged write.
     Complete,
 }
 
 impl Rebuild {
-    /// A store that knows of no other node.
     pub fn new(node: NodeId) -> Self {
         Self {
             node,
@@ -56,7 +55,7 @@ impl Rebuild {
         }
     }
 
-    /// Begins again, since the store has surely lost data.
+    /// Restarts the rebuild, since the store is known to have lost data.
     pub fn begin(&mut self) {
         self.has_lost = true;
         self.merged.clear();
@@ -71,12 +70,12 @@ impl Rebuild {
         }
     }
 
-    /// Notes the end of an exchange. One that began before the loss was known may have missed an open write.
+    /// Notes the end of an exchange. An exchange that began before the loss was known may have missed a queued write.
     pub fn exchanged(&mut self, peer: NodeId, exchanged: &Exchanged) {
         if !exchanged.includes_queued {
             return;
         }
-        // A new peer may be complete later, with records that it did not have yet.
+        // A rebuilding peer may be complete later, with records that it did not have yet.
         let was_complete = exchanged.state == RebuildState::Complete;
         for slice in &exchanged.readable {
             let were_all = was_complete && exchanged.complete.contains_key(slice);
@@ -84,7 +83,7 @@ impl Rebuild {
         }
     }
 
-    /// Notes that the records of a slice that a peer could read are merged, and whether these were all.
+    /// Notes that a peer's readable records of a slice are merged, and whether these were all its records.
     fn merged(&mut self, slice: SliceId, peer: NodeId, were_all: bool) {
         let merged = self.merged.entry(slice).or_default();
         *merged.entry(peer).or_default() |= were_all;
@@ -92,9 +91,9 @@ impl Rebuild {
 
     /// The state of a slice with these owners, of which `w` have each write.
     ///
-    /// Of n owners, one of any n − w + 1 has a write. New stores don't count: they may have lost it. Once all
-    /// others are merged, there is nobody left to ask, though some of their records be corrupt, and some owners lost for
-    /// good.
+    /// Of n owners, any n − w + 1 include one that has a given write. Rebuilding stores don't count: they may have lost
+    /// the write. Once all other owners are merged or force-removed, the slice is complete even if some records were
+    /// corrupt: no other source is left.
     pub fn state(
         &self,
         slice: SliceId,

@@ -1,13 +1,13 @@
-//! The mark of a store: whether it may lack acknowledged writes.
+//! The store state: whether a store may lack acknowledged writes.
 //!
 //! ```text
-//!   store, start 7, comparison 4 ── "my store has this age" ──► peer remembers 7.4
-//!     an old copy takes its place, which knows of 5.2
+//!   store, start 7, exchange 4 ── "my store has this age" ──► peer remembers 7.4
+//!     the store is replaced by an old copy with the age 5.2
 //!   store, start 6 ◄─ handshake: "your store had the age 7.4" ── peer          → it is rebuilt
 //! ```
 //!
-//! A store that was restored from a copy has no way to notice it alone. Its age is saved before a peer hears of it,
-//! and peers save what they have heard with their own marks.
+//! A store that was restored from a copy can't notice the rollback alone. So a store saves its age before a peer hears
+//! of it, and each peer saves the ages that it has heard in its own store state.
 
 use std::collections::BTreeMap;
 
@@ -21,20 +21,20 @@ use crate::message::{DecodeError, Kind, decode, encode};
 use crate::node::{IncarnationId, NodeId, StoreId};
 use crate::store::StoreAge;
 
-/// The mark, which a new store lacks.
+/// The saved state of a store. An empty store has none.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoreState {
     /// Whether the store has every acknowledged write of its slices.
     pub is_complete: bool,
-    /// Whether it surely had writes that it lacks: then its cluster is not new.
+    /// Whether the store is known to have lost writes: then its cluster is not new.
     pub has_lost: bool,
-    /// The epoch that it followed when it may have lost a vote on a later layout.
+    /// The epoch that the node followed when it may have lost a vote on a later layout.
     pub lost_vote_after: u64,
-    /// The last moments of recent starts. The current one is the last.
+    /// The last age of each recent start, with the current start last.
     starts: Vec<StoreAge>,
-    /// The other stores that peers have remembered of this node. It was rebuilt after it had heard of each.
+    /// Other stores of this node that peers have remembered. This store was rebuilt after it had heard of each.
     replaced: Vec<StoreId>,
-    /// The last ages that were heard of the peers' stores.
+    /// The last known age of each peer's store.
     peers: BTreeMap<NodeId, StoreAge>,
 }
 
@@ -46,7 +46,6 @@ impl StoreState {
         encode(self)
     }
 
-    /// Reads a stored form.
     pub fn parse(bytes: &Bytes) -> Result<Self, DecodeError> {
         decode(Kind(0), bytes)
     }
@@ -70,33 +69,32 @@ impl StoreState {
         self.starts.push(start);
     }
 
-    /// The age of the store.
     pub fn age(&self) -> Option<StoreAge> {
         self.starts.last().copied()
     }
 
-    /// Counts a comparison. Returns the new age for the peer; nothing for a store that may lack writes, as each of
-    /// its copies says itself.
+    /// Counts an exchange. Returns the new age for the peer; `None` for an incomplete store, since any copy of that
+    /// store knows by itself that it may lack writes.
     pub fn compare(&mut self) -> Option<StoreAge> {
         let last = self.starts.last_mut().filter(|_| self.is_complete)?;
         last.comparisons += 1;
         Some(*last)
     }
 
-    /// The last age that was heard of a peer's store.
+    /// The last known age of a peer's store.
     pub fn of(&self, peer: NodeId) -> Option<StoreAge> {
         self.peers.get(&peer).copied()
     }
 
-    /// Notes the age of a peer's store. Returns whether it is news. A late request does not set it back: a copy of the
-    /// store from the time between would pass for the store.
+    /// Notes the age of a peer's store. Returns whether the age has changed. A late request does not lower the age:
+    /// otherwise a copy of the store from the time in between would go undetected.
     pub fn hear(&mut self, peer: NodeId, age: StoreAge) -> bool {
         let is_late = self.of(peer).is_some_and(|known| age.is_before(known));
         !is_late && self.peers.insert(peer, age) != Some(age)
     }
 
-    /// Takes the age that a peer remembers of this node's store. Returns whether the store lacks what it had then: it
-    /// is new, or an older copy has taken its place.
+    /// Checks the age that a peer remembers of this node's store. Returns whether the store has lost writes since: it
+    /// started empty, or was replaced by an older copy.
     pub fn check(&mut self, remembered: StoreAge) -> bool {
         let Some(now) = self.age() else {
             return false;
@@ -115,7 +113,7 @@ impl StoreState {
         if is_known {
             return false;
         }
-        // Earlier ages, which other peers may remember, are no news.
+        // Earlier ages, which other peers may remember, must not restart the rebuild.
         self.starts.clear();
         self.add(StoreAge {
             start: remembered.start.max(now.start) + 1,
@@ -126,9 +124,9 @@ impl StoreState {
         true
     }
 
-    /// Takes another store that a peer remembers of this node. One that it has never heard of may be its successor.
+    /// Checks another store that a peer remembers of this node. An unknown store may be the successor of this one.
     fn check_other(&mut self, store: StoreId) -> bool {
-        // The peer has meant the node that had this address before.
+        // The peer means the node that had this address before.
         if self.peers.values().any(|age| age.store == store) {
             return false;
         }
@@ -147,13 +145,13 @@ impl StoreState {
         is_news
     }
 
-    /// Whether a layout is older than what the store has lost: a peer that remembers the store of a node was in a layout
-    /// with it, so a first one with a single member is that of the configuration. In a later one the others may be lost.
+    /// Whether a layout predates the store's loss. A peer that remembers this store shared a layout with the node, so a
+    /// single-member epoch 1 comes from the configuration. In a later epoch the other members may really be lost.
     pub fn is_behind(&self, layout: &Layout) -> bool {
         self.has_lost && layout.members().len() == 1 && layout.view().epoch == 1
     }
 
-    /// Notes that the store has surely lost writes: it is rebuilt.
+    /// Notes that the store is known to have lost writes, and must be rebuilt.
     pub fn lose(&mut self) {
         (self.is_complete, self.has_lost) = (false, true);
     }

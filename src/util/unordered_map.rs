@@ -88,8 +88,8 @@ impl BuildHasher for Seed {
     }
 }
 
-/// Hasher that takes the hash of the earlier pieces as the seed for the next: one short call per key,
-/// where the streaming form would first clear half a kilobyte.
+/// Hasher that uses the hash of the earlier pieces as the seed for the next: one short call per key, whereas the
+/// streaming hasher would first clear half a kilobyte.
 struct Xxh3Hasher(u64);
 
 impl Hasher for Xxh3Hasher {

@@ -1,7 +1,7 @@
 //! Context: the writes that a client has seen of one key, signed for that key (rule 2).
 //!
 //! ```text
-//!   format u8 = 1 | SipHash-2-4 128-bit signature | MessagePack [ counters, dots, stamp, ghosts ]
+//!   format u8 = 1 | SipHash-2-4 128-bit signature | MessagePack [ counters, dots, stamp, dedup ids ]
 //! ```
 //!
 //! The signature is keyed with the cluster's secret and covers bucket id, key and entries.
@@ -24,7 +24,7 @@ const FORMAT: u8 = 1;
 const BODY_AT: usize = CONTEXT_LEN_MIN;
 const FIELDS: u32 = 4;
 
-/// Bytes of a context beside its dots and ghosts, at most.
+/// The most bytes of a context apart from its dots and dedup ids.
 const REST_LEN: usize = 24;
 
 /// The dots that a client has seen, and the greatest stamp among them.
@@ -32,9 +32,9 @@ const REST_LEN: usize = 24;
 pub struct Context {
     pub history: History,
     pub stamp: Stamp,
-    /// Ids that a write with this context adds to the ghosts, beside those of the versions it replaces:
-    /// the ghosts that the client has seen, and the ids of retried writes among the dots. After a read of a
-    /// buffered bucket or of too few owners, those of the other values, too.
+    /// Ids that a write with this context adds to the record's dedup ids, besides the ids of the versions it replaces:
+    /// the dedup ids that the client has seen, and the ids of retried writes among the dots. After a read of a buffered
+    /// bucket or of too few owners, also the ids of all other values.
     pub dedup_ids: DedupIds,
 }
 
@@ -43,7 +43,6 @@ pub struct Context {
 pub struct ContextSecret(pub(super) [u8; 16]);
 
 impl ContextSecret {
-    /// Wraps the bytes of a secret.
     pub fn new(bytes: [u8; 16]) -> Self {
         Self(bytes)
     }
@@ -110,7 +109,7 @@ impl Context {
         context.ok().flatten().ok_or(ContextError::Seal)
     }
 
-    /// Returns nothing if the ghosts are invalid.
+    /// Returns `None` if the dedup ids are invalid.
     fn read_fields(mut fields: FieldReader<'_>) -> Result<Option<Self>, Malformed> {
         fields.tuple(FIELDS)?;
         let history = fields.history()?;

@@ -1,8 +1,8 @@
-//! Ghosts: the ids of writes whose versions were replaced or deleted (REPLICATION.md, section 3,
+//! Dedup ids: the ids of superseded writes, whose versions were replaced or deleted (REPLICATION.md, section 3,
 //! "Retries").
 //!
-//! A retried write may have left a version that no context names. Its id among the ghosts of a record
-//! marks that version as obsolete for every merge.
+//! A retried write may have left a version that no context names. Its id among a record's dedup ids makes that version
+//! obsolete in every merge.
 
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -16,7 +16,7 @@ type ShortId = u64;
 
 const SHORT_ID_LEN: usize = size_of::<ShortId>();
 
-/// The last [`DEDUP_IDS_MAX`] ids, the oldest first; and apart from these, the ids of writes that were retried.
+/// The last [`DEDUP_IDS_MAX`] ids, oldest first, and separately the pinned ids of retried writes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DedupIds {
     ids: [ShortId; DEDUP_IDS_MAX],
@@ -24,12 +24,12 @@ pub struct DedupIds {
     retried: Retried,
 }
 
-/// Writes of which no unknown attempt can exist any more: they need no ghost.
+/// Writes that can no longer have an unknown attempt, and so need no dedup id.
 #[derive(Debug)]
 pub struct EndedWrites(Vec<ShortId>);
 
 impl EndedWrites {
-    /// Adds the writes of ghosts.
+    /// Adds the writes that these dedup ids name.
     pub fn add(&mut self, dedup_ids: &DedupIds) {
         self.0.extend(dedup_ids.ids());
     }
@@ -45,58 +45,56 @@ impl EndedWrites {
 }
 
 impl DedupIds {
-    /// Whether the write is a ghost.
     pub fn contains(&self, request: RequestId) -> bool {
         let id = short(request);
         self.ids().contains(&id) || self.retried.ids().any(|retried| retried == id)
     }
 
-    /// Number of ghosts, without older ones of retried writes.
+    /// The number of ids, not counting older ones that are only pinned.
     pub fn len(&self) -> usize {
         self.len
     }
 
-    /// Whether there are no ghosts.
     pub fn is_empty(&self) -> bool {
         self.len == 0 && self.retried.is_empty()
     }
 
-    /// Adds a write. Returns the number of ghosts dropped for it, oldest first.
+    /// Adds a write. Returns the number of ids evicted; the oldest is evicted first.
     pub fn insert(&mut self, request: RequestId) -> usize {
         self.push(short(request))
     }
 
-    /// Keeps the id of a retried write, which has an attempt with this dot, whatever is added later.
+    /// Protects the id of a retried write from eviction. `dot` is the dot of one of its attempts.
     pub fn pin(&mut self, request: RequestId, dot: Dot) {
         if !failpoints::is_planted(PlantedBug::EvictRetriedDedupIds) {
             self.retried.insert(short(request), dot);
         }
     }
 
-    /// Keeps the ids that another set has pinned.
+    /// Pins the ids that another set has pinned.
     pub(super) fn pin_all(&mut self, other: &Self) {
         self.retried.join(&other.retried);
     }
 
-    /// Unpins the writes of which no unknown attempt can exist any more.
+    /// Unpins the writes that can no longer have an unknown attempt.
     pub fn unpin(&mut self, has_ended: impl Fn(Dot) -> bool) {
         self.retried.retain(|_, dot| !has_ended(dot));
     }
 
-    /// Adds writes. Returns the number of ghosts dropped for them.
+    /// Adds writes. Returns the number of ids evicted.
     pub fn extend(&mut self, requests: &[RequestId]) -> usize {
         requests.iter().map(|request| self.insert(*request)).sum()
     }
 
-    /// Adds the ghosts of another set as the newest. Returns the number dropped for them.
+    /// Adds the ids of another set as the newest. Returns the number of ids evicted.
     pub fn join(&mut self, other: &Self) -> usize {
         self.pin_all(other);
-        // Pushed without this filter, an id could drop another that a later push adds again.
+        // Without this filter, one push could evict an id that a later push adds again.
         let news = self.news_of(other);
         news.ids().iter().map(|id| self.push(*id)).sum()
     }
 
-    /// Adds the ghosts of another set as the oldest, up to the capacity. Returns the number left out.
+    /// Adds the ids of another set as the oldest, up to the capacity. Returns the number left out.
     pub fn join_older(&mut self, other: &Self) -> usize {
         let mut joined = self.news_of(other);
         let dropped = self.ids().iter().map(|id| joined.push(*id)).sum();
@@ -114,7 +112,7 @@ impl DedupIds {
         news
     }
 
-    /// The ghosts except this write.
+    /// A copy without this write's id.
     pub fn without(&self, request: RequestId) -> Self {
         let mut others = self.clone();
         if self.contains(request) {
@@ -123,7 +121,7 @@ impl DedupIds {
         others
     }
 
-    /// Removes the ghosts whose writes have ended.
+    /// Removes the ids of ended writes.
     pub fn remove(&mut self, ended: &EndedWrites) {
         self.retain(|id| !ended.0.contains(&id));
     }
@@ -143,7 +141,7 @@ impl DedupIds {
         count + SHORT_ID_LEN * self.len + self.retried.encoded_len()
     }
 
-    /// Encodes the ids, eight bytes each. If any are pinned, one byte before the ids counts them, and the pinned ones follow.
+    /// Encodes the ids, eight bytes each. If any are pinned, a leading byte counts them, and their entries come last.
     pub(super) fn to_bytes(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(self.encoded_len());
         if !self.retried.is_empty() {

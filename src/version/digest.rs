@@ -7,8 +7,8 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::{Dot, History, Version};
 
-/// xxh3 (128 bits) over a record's counters, single dots and versions' dots. Values are not hashed,
-/// since a dot identifies its value for ever; ghosts are not, since they change no live value.
+/// xxh3 (128 bits) over a record's counters, single dots and versions' dots. Values are not hashed, since a dot
+/// permanently identifies its value. Dedup ids are not hashed, since they change no live value.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Digest(#[serde(with = "serde_bytes")] pub [u8; 16]);
 
@@ -47,7 +47,7 @@ fn push_attempts(bytes: &mut Vec<u8>, versions: &[Version]) {
     }
 }
 
-/// Adds the length of a list, so that no counter passes for a dot, whatever the origins.
+/// Adds the length of a list, so that a counter can't be mistaken for a single dot.
 fn push_len(bytes: &mut Vec<u8>, len: usize) {
     bytes.extend_from_slice(&(len as u64).to_be_bytes());
 }

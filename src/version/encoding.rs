@@ -8,7 +8,7 @@
 //!     [[tag, dot, request, stamp, attributes | nil, value, aliases, repeated], …],
 //!                                         tag 1: a live value; tag 2: a tombstone;
 //!                                         expiry and type follow, unless both are zero
-//!     ghosts ]                            8 bytes each
+//!     dedup ids ]                         8 bytes each
 //! ```
 //!
 //! Format and tags are stored, so their meaning never changes. The digest precedes the body, so that a
@@ -32,14 +32,13 @@ pub(super) const RECORD_FIELDS: u32 = 4;
 pub(super) const VERSION_FIELDS: u32 = 8;
 const FIELDS_WITH_EXTRAS: u32 = 10;
 
-/// Bytes of a version beside its value and aliases, at most.
+/// The most bytes of a version apart from its value and aliases.
 const VERSION_LEN_MAX: usize = 64;
 
 /// Bytes of the lengths of the lists of a small record.
 const REST_LEN: usize = 8;
 
 impl Record {
-    /// Encodes the record.
     pub fn encode(&self) -> Bytes {
         let mut header = Vec::with_capacity(self.encoded_len_max());
         header.push(FORMAT);

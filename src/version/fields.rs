@@ -1,6 +1,6 @@
 //! Fields of stored records and sealed contexts in MessagePack.
 //!
-//! Every write encodes and decodes some, so they are read in place and written without trees in between.
+//! Every write encodes and decodes these fields, so they are read in place and written without an intermediate tree.
 
 use std::fmt::Display;
 
@@ -24,7 +24,7 @@ impl<'body> FieldReader<'body> {
         rmp::decode::read_array_len(&mut self.0).map_err(malformed)
     }
 
-    /// The start of a tuple with so many fields.
+    /// Reads the header of a tuple, and checks its number of fields.
     pub(super) fn tuple(&mut self, fields: u32) -> Result<(), Malformed> {
         let found = self.list()?;
         if found != fields {
@@ -115,12 +115,10 @@ impl FieldWriter {
         Self(ByteBuf::from_vec(header))
     }
 
-    /// The start of a list.
     pub(super) fn list(&mut self, len: usize) {
         self.tuple(u32::try_from(len).unwrap_or(u32::MAX));
     }
 
-    /// The start of a tuple with so many fields.
     pub(super) fn tuple(&mut self, fields: u32) {
         let _ = rmp::encode::write_array_len(&mut self.0, fields);
     }
@@ -145,7 +143,6 @@ impl FieldWriter {
         self.number(dot.counter);
     }
 
-    /// A list of dots.
     pub(super) fn dots(&mut self, dots: impl ExactSizeIterator<Item = Dot>) {
         self.list(dots.len());
         dots.for_each(|dot| self.dot(dot));

@@ -19,7 +19,6 @@ impl History {
         Self::default()
     }
 
-    /// Whether the dot is in the set.
     pub fn contains(&self, dot: Dot) -> bool {
         dot.counter <= self.up_to(dot.origin) || self.dots.contains(&dot)
     }
@@ -34,7 +33,6 @@ impl History {
         self.up_to(origin) > 0 || self.dots.iter().any(|dot| dot.origin == origin)
     }
 
-    /// Adds one dot.
     pub fn insert(&mut self, dot: Dot) {
         if !self.contains(dot) {
             self.dots.insert(dot);
@@ -86,12 +84,11 @@ impl History {
         dots.filter(move |dot| !covers(*dot))
     }
 
-    /// The number of counters and single dots.
+    /// The number of counters plus the number of single dots.
     pub fn len(&self) -> usize {
         self.covered().len() + self.dots.len()
     }
 
-    /// Whether the set is empty.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }

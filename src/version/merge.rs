@@ -3,12 +3,12 @@
 use super::{ConflictRule, Context, DedupIds, Dot, History, Record, RequestId, Version, planted};
 use crate::failpoints::{self, PlantedBug};
 
-/// Values and ghosts lost in an update of a record.
+/// Values and dedup ids lost in an update of a record.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Losses {
     /// Values that lost by last-writer-wins.
     pub values: usize,
-    /// Ghosts dropped for newer ones.
+    /// Dedup ids evicted by newer ones.
     pub dedup_ids: usize,
 }
 
@@ -22,8 +22,8 @@ impl Record {
         }
     }
 
-    /// Drops the versions that a write replaces: those with an attempt in its context. Their ids become
-    /// ghosts, and so do the ghosts of the context, but never the write's own id.
+    /// Drops the versions that a write replaces: those with an attempt in its context. Their ids and the context's
+    /// dedup ids are added to the record's dedup ids, except for the write's own id.
     ///
     /// Under last-writer-wins, stamps alone decide, and only the history grows.
     pub fn replace(&mut self, context: &Context, own: RequestId, rule: ConflictRule) -> Losses {
@@ -48,7 +48,7 @@ impl Record {
         self.versions
             .retain(|version| !replaced.contains(&version.request));
         self.cover(&context.history);
-        // What is replaced now is the newest, although the context may name it among older ones.
+        // The ids replaced now are the newest, even if the context lists them among older ids.
         let earlier = replaced
             .iter()
             .fold(drained_epoch, |dedup_ids, id| dedup_ids.without(*id));
@@ -70,8 +70,8 @@ impl Record {
         self.versions.len() < before
     }
 
-    /// Covers a newly minted dot and all earlier ones of its origin, which has forgotten none of its
-    /// dots on this key. A delete leaves no more than that.
+    /// Covers a newly minted dot and all earlier dots of its origin, which has lost none of its dots on this key. A
+    /// delete leaves only this trace.
     pub fn see(&mut self, dot: Dot) {
         self.history.cover(dot.origin, dot.counter);
     }
@@ -99,8 +99,8 @@ impl Record {
 
     /// Merges another store's record of the same key.
     ///
-    /// Commutative, associative and idempotent in history and versions, as long as no ghost is
-    /// dropped. The order of the ghosts depends on the order of the merges.
+    /// Commutative, associative and idempotent in history and versions, as long as no dedup id is evicted. The order of
+    /// the dedup ids depends on the order of the merges.
     pub fn merge(&mut self, other: &Self, rule: ConflictRule) -> Losses {
         if let Some(bug) = planted::merge_bug() {
             return self.merge_with(bug, other, rule);
@@ -124,8 +124,7 @@ impl Record {
         losses
     }
 
-    /// Removes the versions that either side has replaced, with all their attempts. Their ids become
-    /// ghosts.
+    /// Removes the versions that either side has replaced, with all their attempts. Their ids become dedup ids.
     fn merge_siblings(&mut self, other: &Self) -> usize {
         let replaced = self.replaced_between(other);
         let known = self.dedup_ids.clone();
@@ -145,8 +144,8 @@ impl Record {
         self.join_dedup_ids(&other.dedup_ids, is_older) + self.dedup_ids.extend(&replaced)
     }
 
-    /// Joins the ghosts of a record or a context. If that has seen no more than this record, its ghosts
-    /// are older and must not displace newer ones.
+    /// Joins the dedup ids of another record or a context. If its history is within this record's, its ids are older
+    /// and must not evict newer ones.
     fn join_dedup_ids(&mut self, others: &DedupIds, are_older: bool) -> usize {
         if are_older {
             return self.dedup_ids.join_older(others);
@@ -188,7 +187,8 @@ impl Version {
         dots.dedup();
         self.repeated |= dots.len() > 1;
         if other.dot > self.dot {
-            // Equal, unless a client has used one id for two values: then every replica keeps this one.
+            // The values are equal, unless a client has used one id for two values: then every replica keeps this
+            // value.
             self.value = other.value.clone();
         }
         self.dot = dots.pop().unwrap_or(self.dot);

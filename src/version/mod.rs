@@ -1,8 +1,8 @@
 //! Versioning: the values of a key, their causal order, and the contexts of clients.
 //!
-//! A record is a dotted version vector set (Preguiça, Baquero, Almeida, Fonte, Gonçalves:
-//! "Brief Announcement: Efficient Causality Tracking in Distributed Storage Systems With
-//! Dotted Version Vectors", PODC 2012) with explicit dots:
+//! A record is a dotted version vector set, in place of the Dynamo paper's vector clock (Preguiça, Baquero, Almeida,
+//! Fonte, Gonçalves: "Brief Announcement: Efficient Causality Tracking in Distributed Storage Systems With Dotted
+//! Version Vectors", PODC 2012). Its dots are explicit:
 //!
 //! ```text
 //!   history   origin A: all up to 7      origin B: all up to 3, and 5

@@ -1,4 +1,4 @@
-//! Record: the versions, history and ghosts of one key.
+//! Record: the versions, history and dedup ids of one key.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use crate::limits::DEDUP_IDS_MAX;
 /// The result of one write, with all its attempts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Version {
-    /// Dot of the write; of several attempts the greatest.
+    /// The dot of the write; the greatest dot if there were several attempts.
     pub dot: Dot,
     /// Dots of the other attempts, in order. A context that covers one of them covers the version.
     pub aliases: Vec<Dot>,
@@ -27,8 +27,8 @@ pub struct Version {
     pub extras: Extras,
 }
 
-/// Fields of a version that replicas store and pass on, and nothing sets or interprets yet. They take no byte while
-/// they are zero.
+/// Reserved fields of a version: replicas store and replicate them, but nothing sets or interprets them yet. They take
+/// no space while they are zero.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Extras {
     /// Milliseconds since 1970; zero: never.
@@ -68,7 +68,6 @@ impl Version {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Value {
     Live {
-        /// Its bytes.
         bytes: Bytes,
         attributes: Option<Box<Attributes>>,
     },
@@ -144,15 +143,15 @@ impl Record {
         }
     }
 
-    /// The context for a read of versions that no disk may have yet, or of too few owners. It has the ids of all of them:
-    /// nothing else links their dots to a retry.
+    /// The context for a read of versions that may not be synced yet, or for a read of too few owners. It includes the
+    /// request ids of all versions: nothing else links their dots to a retry.
     pub fn context_with_ids(&self) -> Context {
         let mut context = self.context();
         if failpoints::is_planted(PlantedBug::NameNoUnsyncedId) {
             return context;
         }
         let first_attempts = self.live().filter(|version| !version.repeated);
-        // The ids of live retries stay; the oldest ghosts make room.
+        // The ids of live retries stay; the oldest dedup ids are evicted.
         let room =
             DEDUP_IDS_MAX.saturating_sub(self.live().filter(|version| version.repeated).count());
         for version in first_attempts.take(room) {
@@ -161,8 +160,8 @@ impl Record {
         context
     }
 
-    /// Ghosts for a context that covers these versions: those of the record, and the ids of retried
-    /// writes, of which other attempts may exist.
+    /// The dedup ids for a context that covers these versions: the record's dedup ids, and the ids of retried writes,
+    /// which may have other attempts.
     pub fn dedup_ids_for<'version>(
         &self,
         named: impl IntoIterator<Item = &'version Version>,
@@ -182,32 +181,31 @@ impl Record {
             .find(|version| version.request == request)
     }
 
-    /// Whether the record has no value, and only dots that are covered: it says nothing that its owner's clock
-    /// does not.
+    /// Whether the record is a tombstone whose dots are all covered: it adds nothing to its owner's slice clock.
     pub fn is_purgeable(&self, covers: impl Fn(Dot) -> bool) -> bool {
         let by_time = failpoints::is_planted(PlantedBug::ForgetByTime);
         self.siblings() == 0 && (by_time || self.history.is_within(covers))
     }
 
-    /// Whether the record has ghosts, and only dots that are covered.
+    /// Whether the record has dedup ids, and all its dots are covered.
     pub fn has_prunable_dedup_ids(&self, covers: impl Fn(Dot) -> bool) -> bool {
         let keeps = failpoints::is_planted(PlantedBug::KeepTheDedupIds);
         !keeps && !self.dedup_ids.is_empty() && self.history.is_within(covers)
     }
 
-    /// All writes that the record names, if it has seen no dot but those whose attempts have ended.
+    /// All writes that the record names, if the attempts of every dot in its history have ended.
     pub fn ended_writes(&self, has_ended: impl Fn(Dot) -> bool) -> Option<EndedWrites> {
         let live = self.versions.iter().map(|version| version.request);
         let have_ended = !self.history.is_empty() && self.history.is_within(has_ended);
         have_ended.then(|| EndedWrites::new(&self.dedup_ids, live))
     }
 
-    /// Removes the ghosts whose writes have ended.
+    /// Removes the dedup ids of ended writes.
     pub fn remove_dedup_ids(&mut self, ended: &EndedWrites) {
         self.dedup_ids.remove(ended);
     }
 
-    /// Lets later writes evict the ghosts of retried writes whose attempts have ended.
+    /// Lets later writes evict the dedup ids of retried writes whose attempts have ended.
     pub fn unpin_dedup_ids(&mut self, has_ended: impl Fn(Dot) -> bool) {
         self.dedup_ids.unpin(has_ended);
     }
@@ -221,7 +219,7 @@ impl Record {
         })
     }
 
-    /// Removes such counters of origins without a version. Returns whether there were any.
+    /// Prunes the counters of origins without a version that pass `is_purgeable`. Returns whether any was pruned.
     pub fn settle(&mut self, is_purgeable: impl Fn(Dot) -> bool) -> bool {
         let before = self.history.len();
         let replaced = self.replaced();
@@ -231,7 +229,7 @@ impl Record {
         self.history.len() < before
     }
 
-    /// The record without its ghosts: replicas agree on this part once they have exchanged everything.
+    /// The record without its dedup ids: the part on which replicas converge.
     pub fn without_dedup_ids(&self) -> Self {
         Self {
             dedup_ids: DedupIds::default(),
@@ -256,7 +254,7 @@ impl Record {
         dots.any(|dot| self.history.contains(dot) && !self.holds(dot))
     }
 
-    /// The record's digest, which leaves out ghosts.
+    /// The record's digest, which excludes the dedup ids.
     pub fn digest(&self) -> Digest {
         Digest::of(&self.history, &self.versions)
     }

@@ -8,10 +8,7 @@ use crate::limits::DEDUP_IDS_MAX;
 pub enum RecordError {
     /// Fewer bytes than the header has.
     #[error("a record of {len} bytes is under the minimum of {BODY_AT}")]
-    TooShort {
-        /// Length in bytes.
-        len: usize,
-    },
+    TooShort { len: usize },
     /// Unsupported format.
     #[error("record format {format} is unknown, only {FORMAT} is supported")]
     UnknownFormat { format: u8 },
@@ -26,19 +23,12 @@ pub enum RecordError {
     /// Unsupported kind of version.
     #[error("version tag {tag} is unknown")]
     UnknownTag { tag: u64 },
-    /// The ghosts are not a list of short ids.
+    /// The dedup ids are not a list of short ids.
     #[error(
-        "invalid ghosts: {len} bytes, expected 8 for each of at most {DEDUP_IDS_MAX}, and 24 for each retried one"
+        "invalid dedup ids: {len} bytes, expected 8 per id (at most {DEDUP_IDS_MAX}) and 24 per retried write"
     )]
-    DedupIds {
-        /// Their length in bytes.
-        len: usize,
-    },
+    DedupIds { len: usize },
     /// The checksum matches, but the body does not decode.
     #[error("a record of {len} bytes is malformed: {cause}")]
-    Malformed {
-        /// Length of the record in bytes.
-        len: usize,
-        cause: String,
-    },
+    Malformed { len: usize, cause: String },
 }

@@ -1,4 +1,4 @@
-//! The ghosts of writes that were retried: later writes don't evict them (REPLICATION.md, section 3, "Retries").
+//! Pinned dedup ids of retried writes: later writes don't evict them (REPLICATION.md, section 3, "Retries").
 
 use super::{Dot, Origin};
 use crate::limits::RETRIED_DEDUP_IDS_MAX;
@@ -19,7 +19,7 @@ impl Retried {
         self.0.iter().map(|(id, _)| *id)
     }
 
-    /// At the limit the oldest stay: retries cluster at the start of a partition, and their attempts return at its end.
+    /// At the limit the oldest stay: retries cluster when a network partition starts, and reappear when it heals.
     pub(super) fn insert(&mut self, id: u64, dot: Dot) {
         if self.0.len() < RETRIED_DEDUP_IDS_MAX && self.ids().all(|own| own != id) {
             self.0.push((id, dot));

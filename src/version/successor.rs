@@ -1,7 +1,7 @@
 //! Recognition of a record that was written on top of another.
 //!
-//! Most merges are of this kind: a replica gets the record of a write whose coordinator had the same
-//! record before. The merge is then the newer record, and neither has to be decoded and encoded again.
+//! Most merges are of this kind: a replica receives a write whose coordinator started from the same record. The result
+//! is then the newer record, and neither record has to be decoded and encoded again.
 
 use bytes::Bytes;
 
@@ -11,9 +11,9 @@ use super::{DedupIds, Dot, Losses, Origin, Record, RequestId, planted};
 use crate::limits::COUNTERS_KEPT_MAX;
 
 impl Record {
-    /// Returns the new dot and the losses of a merge whose result is known to be the newer record, in a bucket
-    /// with siblings. `None` if the records have to be merged. The older one was checked before; it leaves no
-    /// ghost if the attempts of all its dots have ended.
+    /// Returns the new dot and the losses of a merge whose result is known to be the newer record, in a bucket with
+    /// siblings. `None` if a full merge is needed. The older record's checksum must already be verified. The older
+    /// record leaves no dedup id if the attempts of all its dots have ended.
     pub fn succeeds(
         newer: &Bytes,
         older: &Bytes,
@@ -27,7 +27,7 @@ impl Record {
         Some((newer.dot, losses))
     }
 
-    /// Whether a checked record has one value, few counters and no ghost, as most have: nothing of it can go.
+    /// Whether a checked record has one value, few counters and no dedup id, as most do: it has nothing to prune.
     pub(crate) fn is_plain(record: &Bytes) -> bool {
         Outline::of(record).is_some_and(|outline| {
             outline.covered.left as usize <= COUNTERS_KEPT_MAX && outline.dedup_ids.is_empty()
@@ -89,7 +89,7 @@ impl<'record> Outline<'record> {
     fn succeeds(&self, older: &Self, has_ended: impl Fn(Dot) -> bool) -> Option<Losses> {
         let is_newer = !older.covers(self.dot) && self.covered.clone().includes(&older.covered);
         if older.repeated {
-            // A merge pins its id.
+            // A full merge is needed to pin the retried write's id.
             return None;
         }
         let (mut merged, mut dedup_ids) = (older.dedup_ids.clone(), 0);

@@ -6,7 +6,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{Dot, Origin};
 
-/// The greatest dot of each origin, in their order. It is short, and is copied and compared far more often than it
+/// The greatest dot of each origin, sorted by origin. It is short, and is copied and compared far more often than it
 /// grows, so a list beats a tree. It is encoded as a map.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct VersionVector(Vec<Dot>);

@@ -42,8 +42,8 @@ impl Disk {
         }
     }
 
-    /// Loses the tail except its first `keep` batches: never one without those before it. The next
-    /// opening makes the rest durable, so nothing is left unsynced.
+    /// Loses the unsynced batches except the first `keep`, so that no gap arises. The next open makes the kept batches
+    /// durable, so nothing is left unsynced.
     pub(super) fn crash(&mut self, keep: usize) {
         self.tail.truncate(keep);
         self.sync();

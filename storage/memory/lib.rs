@@ -109,8 +109,8 @@ impl MemoryStore {
         self.state().crash(keep);
     }
 
-    /// Makes the next operation of this kind fail. A failed write or sync fails the store until it is
-    /// reopened, a failed read or opening only itself. Calls add up.
+    /// Makes the next operation of this kind fail. A failed write or sync fails the store until it is reopened; a
+    /// failed read or open affects only that operation. Calls accumulate.
     pub fn fail_next(&self, operation: StoreOperation) {
         self.state().fail_next(operation);
     }
@@ -187,10 +187,9 @@ impl ReplicaStore for MemoryStore {
     }
 }
 
-/// An error of opening a store in memory.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MemoryOpenError {
-    /// A failure on demand.
+    /// An injected failure.
     #[error(transparent)]
     Failed(#[from] StoreError),
     /// The store has another identity, or an unreadable one.

@@ -239,7 +239,7 @@ impl State {
         self.opening.failure.get_or_insert_with(|| error.clone());
     }
 
-    /// Fails if a failure of this operation is planned.
+    /// Fails if a failure was injected for this operation.
     fn happen(&mut self, operation: StoreOperation) -> Result<(), StoreError> {
         let planned = self
             .planned

@@ -66,7 +66,7 @@ const CASES: &[(i32, &str, &str)] = &[
     (
         3,
         "bucket create odd --n 5",
-        "n is at most 3, or the number of members",
+        "(n) is at most 3 or the number of members",
     ),
     (
         3,

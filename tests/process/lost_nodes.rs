@@ -44,7 +44,7 @@ async fn the_last_node_is_left_without_those_that_were_lost() {
     let one = one.failed(3);
     assert!(one.contains("node-3 did not reply either"), "{one}");
     let plan = run_once_down(&words(&["cluster", "commit", "--without", "2", "3"])).await;
-    assert!(plan.ok().contains("0 of 256 copies of partitions move"));
+    assert!(plan.ok().contains("0 of 256 partition replicas move"));
     assert_eq!(
         run(&words(&["get", "default", "k"])).await.ok().trim_end(),
         "v"
@@ -93,7 +93,7 @@ async fn a_node_with_last_copies_is_removed_only_by_a_flag_that_names_the_loss()
         .ok();
     let plan = run(&words(&["cluster", "plan"])).await.ok();
     assert!(
-        plan.contains("64 of 256 partitions have no copy left"),
+        plan.contains("64 of 256 partitions have no replica left"),
         "{plan}"
     );
     interrupt(&dev.process).await;

@@ -22,7 +22,7 @@ async fn a_cluster_of_one_node_grows_and_starts_again_with_all() {
     assert_eq!(run(&get).await.ok().trim_end(), "v");
     let refused = run(&["dev", "remove", "1", "--data", data_dir]).await;
     let refused = refused.failed(3);
-    assert!(refused.contains("would lose copies"), "{refused}");
+    assert!(refused.contains("would lose replicas"), "{refused}");
 
     let process_ids = dev.process_ids();
     interrupt(&dev.process).await;

@@ -69,7 +69,7 @@ async fn json_lines_go_on_behind_the_last_line_that_is_done() {
     assert_eq!(exported, expected);
     let other = lines.replacen("\"0\"", "\"other\"", 1);
     let other = run_with_input(&words, other.as_bytes()).await.failed(2);
-    assert!(other.contains("is the journal of other lines"), "{other}");
+    assert!(other.contains("does not match this source"), "{other}");
 }
 
 #[tokio::test]

@@ -97,13 +97,13 @@ async fn a_salvage_puts_once_what_the_cluster_has_never_seen() {
         .concat())
         .await
     };
-    assert!(salvage(&[]).await.failed(3).contains("its node runs"));
+    assert!(salvage(&[]).await.failed(3).contains("its node is running"));
     let client = diverge(&mut cluster).await;
     assert!(
         salvage(&["--write"])
             .await
             .failed(3)
-            .contains("was not given up")
+            .contains("was not force-removed")
     );
     cluster.start_new_node(None);
     cluster.serves(4).await;

@@ -1,7 +1,7 @@
-//! Drills: clusters of real processes on one Linux machine, each node in a network namespace.
+//! System tests: clusters of real processes on one Linux machine, each node in a network namespace.
 //!
-//! They take minutes, so they run by hand: `make test DRILL=--help`. A drill prints its figures, and fails if
-//! a value is lost, comes back, or has too few copies.
+//! They take minutes, so they run by hand: `make system-test TEST=--help`. A test prints its stats, and fails if a
+//! value is lost, is resurrected, or has too few replicas.
 
 mod catch_up;
 mod cluster;
@@ -27,7 +27,7 @@ use cluster::Place;
 use outcome::Outcome;
 use tokio::signal::unix::{SignalKind, signal};
 
-/// Runs clusters of real processes under checked load and faults
+/// Run clusters of real processes under load and faults, and check every value
 #[derive(Parser)]
 struct Arguments {
     #[command(flatten)]
@@ -44,7 +44,7 @@ enum SystemTest {
     Matrix(matrix::Matrix),
     Growth(growth::Growth),
     Scale(scale::Scale),
-    /// Shares by capacity, and the loss of one of three unequal zones
+    /// Data distribution by capacity, and the loss of one of three unequal zones
     Shares,
 }
 
@@ -55,13 +55,13 @@ async fn main() -> ExitCode {
         return ExitCode::SUCCESS;
     };
     eprintln!(
-        "drill: {error}\nData and logs stay in {}",
+        "system test: {error}\nData and logs stay in {}",
         place.data.display()
     );
     ExitCode::FAILURE
 }
 
-/// The first process of a namespace gets only the signals that it handles: Ctrl-C would end the nodes, and not the drill.
+/// PID 1 of a namespace gets only the signals that it handles: Ctrl-C would end the nodes, but not the test.
 async fn run_until_signal(place: &Place, test: SystemTest) -> Outcome {
     network::create()?;
     let mut interrupt = signal(SignalKind::interrupt())?;

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{OutcomeCounters, SiblingCounters};
 
-/// What the coordinators of a node have counted.
+/// The counters of a node's coordinators.
 #[derive(AddAssign, Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CoordinatorCounters {
     /// Requests by kind and outcome.
@@ -16,9 +16,9 @@ pub struct CoordinatorCounters {
     pub siblings: SiblingCounters,
     /// Records that reads have sent to replicas that lacked them.
     pub read_repairs: u64,
-    /// Refusals for want of room, by class.
+    /// Backpressure refusals, by class.
     pub overloads: OverloadCounters,
-    /// Records delivered to owners that had missed them.
+    /// Records delivered by hinted handoff.
     pub handed_off: u64,
 }
 
@@ -31,20 +31,20 @@ pub struct RequestCounters {
     pub put: OutcomeCounters,
     /// Deletes that came to this node.
     pub delete: OutcomeCounters,
-    /// Requests of every kind that other nodes have forwarded to this one, and count themselves.
+    /// Requests of every kind that other nodes have forwarded to this one. The forwarding node counts them too.
     pub forwarded: OutcomeCounters,
 }
 
-/// Refusals for want of room, by class: each has bounds of its own.
+/// Backpressure refusals, by class: each class has its own limits.
 #[derive(AddAssign, Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OverloadCounters {
     /// Requests refused because too many operations were in flight.
     pub client: u64,
     /// Requests to replicas that were not sent: the peer had no credits left.
     pub replica: u64,
-    /// Requests that no owner took: they had no credits left.
+    /// Requests that were not forwarded: no owner had credits left.
     pub forward: u64,
-    /// Missed records that were not delivered, to leave room for clients.
+    /// Hint deliveries that were skipped in favour of clients.
     pub background: u64,
 }
 

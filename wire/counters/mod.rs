@@ -1,12 +1,12 @@
-//! What a node counts since its start.
+//! The counters of a node since its start.
 //!
 //! ```text
 //!   coordinator ─► CoordinatorCounters ─┐
-//!   replica ─────► ReplicaCounters ─────┴► figures of their shard ─► sums of all shards
+//!   replica ─────► ReplicaCounters ─────┴► stats of their shard ─► sums of all shards
 //! ```
 //!
-//! The machines own plain structs, so that counting takes no lock and no atomic. The shell copies them to
-//! where every thread can read them (`actors/shard/figures.rs`).
+//! The state machines own plain structs, so that counting takes no lock and no atomic. The shell copies them to stats
+//! that every thread can read (`actors/shard/stats.rs`).
 
 mod coordinator;
 mod outcomes;

@@ -10,13 +10,13 @@ use crate::message::client::RequestError;
 pub struct OutcomeCounters {
     /// Successful requests.
     pub ok: u64,
-    /// Requests that would be refused again: they have to change.
+    /// Invalid requests: a retry would be refused again.
     pub refused: u64,
     /// Requests refused with `Overloaded`.
     pub overloaded: u64,
     /// Requests without a quorum at their deadline.
     pub timed_out: u64,
-    /// Requests that failed for want of nodes or stores: a retry may succeed.
+    /// Requests that failed because nodes or stores were unavailable: a retry may succeed.
     pub unavailable: u64,
 }
 

@@ -1,4 +1,4 @@
-//! What the scrub has found in a store.
+//! The counters of the scrub.
 
 use derive_more::AddAssign;
 use serde::{Deserialize, Serialize};
@@ -10,10 +10,8 @@ pub struct ScrubCounters {
     pub records: u64,
     /// Bytes of their keys and values, before compression.
     pub bytes: u64,
-    /// Records of deleted keys.
     pub tombstones: u64,
-    /// Ids of replaced writes.
+    /// Ids of superseded writes.
     pub dedup_ids: u64,
-    /// Bytes of these ids.
     pub dedup_id_bytes: u64,
 }

@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 /// Successful reads by the number of their values: a histogram.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SiblingCounters {
-    /// Reads with at most as many values as the bound of the bucket, and more than the one before. The
-    /// last bucket has no bound.
+    /// Reads per histogram bucket: more values than the previous bound, and at most the bucket's own. The last bucket
+    /// has no bound.
     pub reads: [u64; SiblingCounters::BOUNDS.len() + 1],
     /// The values of all these reads.
     pub values: u64,
@@ -18,7 +18,7 @@ impl SiblingCounters {
     /// The most values of a read in each bucket. A key without siblings has one value.
     pub const BOUNDS: [usize; 8] = [0, 1, 2, 4, 8, 16, 32, 64];
 
-    /// Counts a read with so many values.
+    /// Counts a read that returned `values` values.
     pub fn count(&mut self, values: usize) {
         let bucket = Self::BOUNDS.partition_point(|bound| *bound < values);
         self.reads[bucket] += 1;

@@ -4,21 +4,21 @@ use std::time::Duration;
 
 use crate::time::Moment;
 
-/// Reads until an estimate counts.
+/// Samples needed before an estimate is used.
 const SAMPLES_MIN: u8 = 8;
 
-/// The age at which an estimate says nothing more.
+/// The age at which an estimate expires.
 const STALE_AFTER: Duration = Duration::from_secs(30);
 
 /// A peer is slower than the others if its reads take this many times as long, and longer by the margin.
 const SLOWER_TIMES: u32 = 4;
 const SLOWER_MARGIN_US: u32 = 2_000;
 
-/// Once slower, it is so until its reads take less than this many times as long, or the margin is small.
+/// A slow peer stays slow until its reads take less than this many times as long, or the margin is small.
 const SLOWER_STILL_TIMES: u32 = 2;
 const SLOWER_STILL_MARGIN_US: u32 = 1_000;
 
-/// A running mean of latencies: each sample moves it by a share of the difference.
+/// An exponentially weighted moving average of latencies.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Latency {
     micros: u32,
@@ -42,7 +42,7 @@ impl Latency {
         self.at = now;
     }
 
-    /// Microseconds; nothing without enough samples of late.
+    /// Microseconds; `None` without enough recent samples.
     pub fn micros(&self, now: Moment) -> Option<u32> {
         let counts = self.samples >= SAMPLES_MIN && now.since(self.at) <= STALE_AFTER;
         counts.then_some(self.micros)
@@ -61,13 +61,13 @@ impl Latency {
 pub struct Latencies(Vec<u32>);
 
 impl Latencies {
-    /// Takes them in any order.
+    /// Takes the latencies in any order.
     pub fn new(mut micros: Vec<u32>) -> Self {
         micros.sort_unstable();
         Self(micros)
     }
 
-    /// The latency of the others, if the peer with this one is slower.
+    /// The median latency of the other peers, if a peer with the latency `own` is slow against it.
     pub fn exceeded_by(&self, own: u32, was_slower: bool) -> Option<u32> {
         let (times, margin) = match was_slower {
             true => (SLOWER_STILL_TIMES, SLOWER_STILL_MARGIN_US),
@@ -78,7 +78,7 @@ impl Latencies {
         (own > scaled.max(raised)).then_some(others)
     }
 
-    /// The lower median of all but one.
+    /// The lower median of all latencies but `own`.
     fn median_without(&self, own: u32) -> Option<u32> {
         let middle = self.0.len().checked_sub(2)? / 2;
         // Without one of the lower half, the others move up by one.

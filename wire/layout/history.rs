@@ -8,26 +8,25 @@ use crate::node::NodeId;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EpochRecord {
     pub epoch: u64,
-    /// The time of the commit, in milliseconds since 1970, by the clock of the node that took it.
+    /// The time of the commit, in milliseconds since 1970, by the clock of the committing node.
     pub committed_ms: u64,
-    /// The node that took it.
+    /// The committing node.
     pub through: NodeId,
-    /// The owners that took over a partition, each counted once a partition.
+    /// The partition replicas that got a new owner.
     pub moved: u32,
-    /// What has changed.
     pub events: Vec<MemberEvent>,
 }
 
-/// What a commit has changed of a member.
+/// The effect of a commit on a member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MemberEvent {
     /// It became a member.
     Joined { node: NodeId },
-    /// It is no member any more.
+    /// It was decommissioned or removed.
     Left { node: NodeId },
-    /// The members went on without it, since it was lost for good.
+    /// It was force-removed by `cluster commit --without`.
     Lost { node: NodeId },
-    /// The change to an epoch was cancelled, and the members before it own the data again.
+    /// The layout change to an epoch was cancelled, and the previous owners own the data again.
     Cancelled { epoch: u64 },
     /// It got another capacity.
     Capacity { node: NodeId, capacity: u32 },

@@ -1,39 +1,39 @@
-//! The view of a layout: its epoch, and how far the change to it has come (REPLICATION.md, section 9).
+//! The view of a layout: its epoch, and the phase of its layout change (REPLICATION.md, section 9).
 //!
 //! ```text
 //!   phase          reads ask    writes go to     ends when
 //!   announced      old owners   old owners       each new owner has saved the layout
-//!   writing both   old owners   old and new      all nodes that are up write so
+//!   writing both   old owners   old and new      all nodes that are up write to both
 //!   copying        old owners   old and new      each new owner has the records of enough old ones
-//!   reading new    new owners   old and new      all nodes that are up read so
+//!   reading new    new owners   old and new      all nodes that are up read from the new owners
 //!   closing        new owners   old and new      enough old owners refuse to count for a read
-//!   settled        new owners   new owners
+//!   stable         new owners   new owners
 //! ```
 //!
-//! Nodes reach a phase at different times. So a replica that is further on than an operation may not count
-//! for it: the operation may miss the owners of the other epoch.
+//! Nodes reach a phase at different times. So a replica in a later phase than an operation may not count towards its
+//! quorum: the operation may miss the owners of the other epoch.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// The phase of the change to an epoch.
+/// The phase of a layout change.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 #[serde(into = "u8", try_from = "u8")]
 pub enum Phase {
-    /// The layout is agreed, and nothing follows it yet.
+    /// The layout is committed; requests still go to the old owners.
     Announced,
     /// Writes need a quorum of the old owners and one of the new.
     WritingBoth,
-    /// Old owners count for no write that the new ones may miss, and the new ones copy their records.
+    /// Slices are transferred. Old owners no longer count for a write that the new owners may miss.
     Copying,
     /// The new owners have every record, and reply to reads.
     ReadingNew,
-    /// Old owners count for no read that may miss a write.
+    /// Old owners no longer count for a read that may miss a write.
     Closing,
-    /// Nobody needs the old owners.
+    /// The rebalance is complete; requests go only to the new owners.
     #[default]
     Stable,
 }
@@ -48,7 +48,7 @@ impl Phase {
         Self::Stable,
     ];
 
-    /// The next phase; nothing behind the last one.
+    /// The next phase; `None` after the last one.
     pub fn next(self) -> Option<Self> {
         Self::ALL.get(usize::from(u8::from(self)) + 1).copied()
     }
@@ -93,13 +93,12 @@ impl TryFrom<u8> for Phase {
 )]
 pub struct View {
     pub epoch: u64,
-    /// The phase of the change to it.
     pub phase: Phase,
 }
 
 impl View {
-    /// Whether a replica with this view counts for a write that began under `self`: no new owner of the
-    /// replica's epoch copies records yet, or the write goes to them, too.
+    /// Whether a replica with this view counts for a write that began under `self`: transfers of the replica's epoch
+    /// have not begun, or the write goes to the new owners too.
     pub fn counts_for_writes(self, replica: Self) -> bool {
         let epoch = self.newest_from(Phase::WritingBoth) + 1;
         let phase = Phase::Copying;

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::Kind;
 use crate::message::messagepack;
 
-/// Room for a small value with its context: from nothing, such a body would be moved six times.
+/// Fits a small value with its context: growing from zero, such a body would be reallocated six times.
 const FIRST_CAPACITY: usize = 384;
 
 /// Encodes a body.

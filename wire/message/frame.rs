@@ -105,7 +105,6 @@ pub enum Parsed {
 pub struct Begun {
     /// Kind of the body.
     pub kind: Kind,
-    /// Call id.
     pub call: u64,
     /// Length of the frame, with header and length field.
     pub len: usize,
@@ -224,18 +223,12 @@ pub enum FrameError {
     TooShort { length: usize },
     /// Another version of the protocol.
     #[error("protocol version {version} is not supported, only {FRAME_VERSION}")]
-    UnknownVersion {
-        /// Version of the frame.
-        version: u8,
-    },
+    UnknownVersion { version: u8 },
     /// Undefined flags.
     #[error(
         "unknown flags {flags}: a request has 0, a repeated one 16, a reply 1 or 3, a chunk 4 or 12"
     )]
-    UnknownFlags {
-        /// Flags of the frame.
-        flags: u8,
-    },
+    UnknownFlags { flags: u8 },
 }
 
 #[cfg(test)]

@@ -63,7 +63,7 @@ pub enum PeerKind {
         settings: FixedSettings,
         /// Whether its store may lack writes.
         state: RebuildState,
-        /// The last age of the receiver's store that it has heard of.
+        /// The last age of the receiver's store that the sender has seen.
         remembered: Option<StoreAge>,
     },
 }
@@ -84,9 +84,9 @@ pub struct Welcome {
     pub frame_limit: u32,
     /// Whether its store may lack writes.
     pub state: RebuildState,
-    /// The last age of the receiver's store that it has heard of; nothing for a client.
+    /// The last age of the receiver's store that the sender has seen; `None` for a client.
     pub remembered: Option<StoreAge>,
-    /// The time of the cluster in milliseconds since 1970, from which clients stamp their writes.
+    /// The cluster time in milliseconds since 1970, from which clients stamp their writes.
     pub time_ms: u64,
 }
 
@@ -96,14 +96,14 @@ pub enum RebuildState {
     /// It has been rebuilt, or never had to be.
     #[default]
     Complete,
-    /// It is new, and has some records.
+    /// It is rebuilding, and has some records.
     Partial,
-    /// It is new, and has no record.
+    /// It is rebuilding, and has no record.
     Empty,
 }
 
 impl RebuildState {
-    /// The state for sums that were read since a moment at which the store was rebuilding or not: sums from before the
+    /// The state to report with sums, given whether the store was rebuilding when the read began: sums from before the
     /// end of a rebuild may lack its last records.
     #[must_use]
     pub fn since(self, was_rebuilding: bool) -> Self {

@@ -176,7 +176,6 @@ pub struct TableEntry {
     pub name: &'static str,
     /// Name of the reply's struct.
     pub reply: &'static str,
-    /// Sender.
     pub sender: Sender,
     /// Path through the receiving node.
     pub path: Path,

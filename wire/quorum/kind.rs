@@ -9,12 +9,12 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::majority;
 use crate::limits::N_MAX;
 
-/// What r and w can be. `Local` and `Each` are `LOCAL_QUORUM` and `EACH_QUORUM` of Cassandra, with zones for data centres.
+/// A consistency level for r and w. `Local` and `Each` are Cassandra's `LOCAL_QUORUM` and `EACH_QUORUM`, by zone.
 ///
 /// Numbers and names are written alike: `2`, `"local"`, `"each"`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum QuorumKind {
-    /// So many owners, wherever they are. In a request, zero leaves the choice to the bucket.
+    /// This many owners, in any zones. In a request, zero keeps the bucket's value.
     Count(u8),
     /// A majority of the owners in the zone of the node that took the request; of all owners, if none is there.
     Local,
@@ -44,8 +44,8 @@ impl QuorumKind {
         !matches!(self, Self::Count(_))
     }
 
-    /// The least number of all these owners that it can mean, however they are spread over zones. `Layout::least` knows
-    /// the zones.
+    /// The fewest owners that can satisfy this level, however they are spread over zones. `Layout::least` uses the
+    /// actual zones.
     pub fn least(self, owners: u8) -> u8 {
         match self {
             Self::Count(count) => count.min(owners),
@@ -54,7 +54,7 @@ impl QuorumKind {
         }
     }
 
-    /// The number for requests that know no zones: a majority of all owners meets each `each`, and may miss a `local`.
+    /// The count for requests that ignore zones: a majority of all owners overlaps `each`, but may miss `local`.
     pub fn without_zones(self, owners: u8) -> u8 {
         match self {
             Self::Count(count) => count.min(owners),

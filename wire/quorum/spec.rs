@@ -1,34 +1,34 @@
-//! The numbers of one request.
+//! The consistency levels of one request.
 
 use super::QuorumKind;
 
 /// How many replies one request needs. Where there are fewer owners, it needs all of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Quorum {
-    /// Answers that a read needs.
+    /// Replies that a read needs.
     pub r: QuorumKind,
     /// Acknowledgements that a write needs.
     pub w: QuorumKind,
     /// Acknowledgements of a write that must be synced to disk.
     pub dw: u8,
-    /// Answers that must come from owners, not from fallbacks.
+    /// Replies that must come from owners, not from fallbacks.
     pub pr: u8,
     /// Acknowledgements that must come from owners, not from fallbacks.
     pub pw: u8,
 }
 
 impl Quorum {
-    /// Answers that a read waits for, beside majorities by zone.
+    /// Replies that a read waits for, in addition to majorities by zone.
     pub fn read_quorum(&self) -> u8 {
         self.r.count().max(self.pr)
     }
 
-    /// Acknowledgements that a write waits for, beside majorities by zone.
+    /// Acknowledgements that a write waits for, in addition to majorities by zone.
     pub fn write_quorum(&self) -> u8 {
         self.w.count().max(self.pw).max(self.dw)
     }
 
-    /// The same numbers, of owners alone.
+    /// The strict quorum with the same numbers: only owners count.
     #[must_use]
     pub fn strict(self) -> Self {
         Self {
@@ -38,7 +38,7 @@ impl Quorum {
         }
     }
 
-    /// The same numbers, with no more acknowledgements than these.
+    /// The same quorum, with acknowledgements capped at `owners`.
     #[must_use]
     pub fn writing_to_at_most(self, owners: u8) -> Self {
         let w = match self.w {
@@ -57,12 +57,12 @@ impl Quorum {
         self.r.is_by_zone() || self.w.is_by_zone()
     }
 
-    /// Whether fallbacks may count for a read. By zone they never do: one would count for a zone that has nothing.
+    /// Whether fallbacks may count for a read. Never by zone: a fallback would count for a zone that has no copy.
     pub fn reads_from_fallbacks(&self) -> bool {
         !self.r.is_by_zone() && self.pr < self.read_quorum()
     }
 
-    /// Whether any two reads of so many owners ask a common one: then neither shows less than an earlier one.
+    /// Whether any two reads among `owners` owners overlap, so that reads are monotonic.
     pub fn reads_meet(&self, owners: u8) -> bool {
         self.r == QuorumKind::Each || self.pr >= majority(owners)
     }
@@ -72,7 +72,7 @@ impl Quorum {
         !self.w.is_by_zone() && self.pw < self.write_quorum()
     }
 
-    /// What a read writes back before it replies: enough for the next read of its kind to show the same.
+    /// The level that read repair reaches before the reply: enough for the next such read to return the same values.
     pub fn of_repairs(&self) -> QuorumKind {
         match self.r {
             QuorumKind::Count(_) => self.w,
@@ -81,7 +81,7 @@ impl Quorum {
     }
 }
 
-/// The least number of which any two share a member.
+/// The smallest quorum of `n` such that any two overlap.
 pub const fn majority(n: u8) -> u8 {
     n / 2 + 1
 }

@@ -12,7 +12,7 @@ pub struct StoreAge {
     pub start: u64,
     /// The incarnation since that start: a copy may have had another one with the same number.
     pub incarnation: IncarnationId,
-    /// The comparisons since that start.
+    /// The anti-entropy exchanges since that start.
     pub comparisons: u64,
 }
 

@@ -13,10 +13,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::failpoints::{self, PlantedBug};
 
-/// The default reserve at most: RocksDB's largest compaction writes 1.6 GB before it frees any.
+/// The largest default reserve: RocksDB's largest compaction writes 1.6 GB before it frees any.
 const RESERVE_BYTES_MAX: u64 = 2 << 30;
 
-/// The default reserve of a small file system is one part in so many.
+/// The default reserve of a small file system is its size divided by this.
 const RESERVE_SHARE: u64 = 10;
 
 /// The size of a store, and the free space of its file system.
@@ -26,7 +26,7 @@ pub struct DiskUsage {
     pub data_bytes: u64,
     /// The bytes that the node's user can still write.
     pub free_bytes: u64,
-    /// Puts are refused below so many free bytes (`storage.reserve_bytes`).
+    /// Puts are refused below this many free bytes (`storage.reserve_bytes`).
     pub reserve_bytes: u64,
 }
 
@@ -38,7 +38,7 @@ pub enum DiskPressure {
     Normal,
     /// The node takes no transfers, and stores no hints.
     Low,
-    /// The node counts for no put.
+    /// The node counts towards no put's quorum.
     Full,
     /// Its replicas store no new value, not even for a read repair.
     Exhausted,

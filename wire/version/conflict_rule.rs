@@ -1,4 +1,4 @@
-//! What a bucket does with concurrent writes.
+//! Conflict resolution of a bucket.
 
 use serde::{Deserialize, Serialize};
 

@@ -9,17 +9,10 @@ use crate::limits::{CONTEXT_LEN_MAX, CONTEXT_LEN_MIN};
 pub enum ContextError {
     /// Fewer bytes than format and signature take.
     #[error("a context of {len} bytes is under the minimum of {CONTEXT_LEN_MIN}")]
-    TooShort {
-        /// Length in bytes.
-        len: u64,
-    },
+    TooShort { len: u64 },
     /// More bytes than the limit.
     #[error("a context of {len} bytes is over the limit of {limit}")]
-    TooLong {
-        /// Length in bytes.
-        len: u64,
-        limit: u64,
-    },
+    TooLong { len: u64, limit: u64 },
     /// Unsupported format.
     #[error("context format {format} is unknown")]
     UnknownFormat { format: u8 },

@@ -4,8 +4,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// Random id of a source of dots: one incarnation of one shard of one store. A shard draws it at every
-/// open, and again whenever it may have forgotten a record that carries one of its dots.
+/// Random id of a source of dots: one incarnation of one shard of one store. A shard draws it at every open, and again
+/// whenever it may have lost a record that carries one of its dots.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Origin(pub u64);

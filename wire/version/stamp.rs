@@ -28,9 +28,9 @@ impl Stamp {
 /// The stamp that a client has given to all attempts of a write (decision 72).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Issued {
-    /// The time of the cluster before the first attempt, as the client estimates it.
+    /// The cluster time before the first attempt, as the client estimates it.
     pub stamp: Stamp,
-    /// True after `Outranked`: whatever wins over the write now is concurrent with it.
+    /// True after `Outranked`: any version that wins over the write now is concurrent with it.
     pub is_final: bool,
 }
 

@@ -11,7 +11,7 @@ use crate::output;
 pub fn history_as_text(history: &[EpochRecord]) -> String {
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
     let now = now.unwrap_or_default();
-    let mut table = output::table(&["epoch", "committed", "through", "copies moved", "changes"]);
+    let mut table = output::table(&["epoch", "committed", "through", "replicas moved", "changes"]);
     for record in history.iter().rev() {
         table.add_row(cells(record, now));
     }
@@ -37,7 +37,7 @@ fn event(event: &MemberEvent) -> String {
     match event {
         MemberEvent::Joined { node } => format!("{node} joined"),
         MemberEvent::Left { node } => format!("{node} left"),
-        MemberEvent::Lost { node } => format!("{node} was declared lost"),
+        MemberEvent::Lost { node } => format!("{node} was force-removed"),
         MemberEvent::Cancelled { epoch } => format!("epoch {epoch} was cancelled"),
         MemberEvent::Capacity { node, capacity } => format!("{node} has capacity {capacity}"),
         MemberEvent::Zone { node, zone } => format!("{node} is in zone \"{zone}\""),

@@ -16,7 +16,7 @@ use crate::output::{self, Format};
 
 #[derive(Debug, Args)]
 pub struct Init {
-    /// The address for clients of each founding member, as HOST:PORT. Other nodes reach it at the next port
+    /// Client address of each founding member, as HOST:PORT. Nodes talk to each other on PORT + 1
     #[arg(required = true, value_name = "ADDRESS", value_delimiter = ',')]
     members: Vec<Endpoint>,
     /// Directory for the files node-1.toml, node-2.toml and so on, and for the data of the nodes
@@ -64,7 +64,7 @@ impl Init {
 
 fn member((id, client): (u64, &Endpoint)) -> MemberDescription {
     let (host, port) = client.as_str().rsplit_once(':').unwrap_or_default();
-    // The check of the file refuses a port over the last one.
+    // `check` refuses a port over 65535.
     let next = port.parse::<u32>().unwrap_or_default() + 1;
     MemberDescription {
         node: NodeId(id),
@@ -74,7 +74,7 @@ fn member((id, client): (u64, &Endpoint)) -> MemberDescription {
     }
 }
 
-/// Refuses a file that no node could start with, and never replaces one: it may hold the only copy of a secret.
+/// Refuses a file that no node could start with. Never replaces a file: it may hold the only copy of a secret.
 fn check(path: &Path, text: &str) -> Result<(), Failure> {
     if path.exists() {
         let cause = io::Error::other("it exists: remove it, or name another --dir");
@@ -97,7 +97,8 @@ fn not_created(path: &Path, cause: io::Error) -> Failure {
 fn as_text(paths: &[String]) -> String {
     if let [path] = paths {
         return format!(
-            "This file holds the secret of the new cluster. Start its node, with --bootstrap the first time only:\n  cartwheel serve --config {path} --bootstrap"
+            "This file holds the secret of the new cluster. Start its node, with --bootstrap the first time \
+             only:\n  cartwheel serve --config {path} --bootstrap"
         );
     }
     let commands = paths

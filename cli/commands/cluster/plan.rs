@@ -7,13 +7,13 @@ use indicatif::{DecimalBytes, HumanDuration};
 
 use crate::output;
 
-/// The bytes per second that a node is assumed to copy: `benches/README.md` has the measured rates.
+/// Assumed transfer rate of a node, in bytes per second: `benches/README.md` has the measured rates.
 const COPY_RATE: u64 = 20_000_000;
 
-/// Beside clients a copy takes short steps (decision 60).
+/// Under client load, transfers are throttled by about this factor (decision 60).
 const SLOWER_BESIDE_CLIENTS: u64 = 30;
 
-/// The time of the phases of a change, with a round of gossip each second.
+/// Time for the phases of a layout change, with one gossip round per second.
 const PHASES: Duration = Duration::from_secs(10);
 
 pub fn plan_as_text(plan: &PlannedLayout) -> String {
@@ -26,11 +26,12 @@ pub fn plan_as_text(plan: &PlannedLayout) -> String {
     } = plan;
     let copies = partitions * u32::from(plan.n);
     let mut lines = vec![format!(
-        "epoch {epoch}: {moved} of {copies} copies of partitions move"
+        "epoch {epoch}: {moved} of {copies} partition replicas move"
     )];
     if *lost > 0 {
         lines.push(format!(
-            "{lost} of {partitions} partitions have no copy left in the buckets with the smallest n: those keys are gone"
+            "{lost} of {partitions} partitions have no replica left in the buckets with the smallest n: their \
+             keys are lost"
         ));
     }
     lines.extend(estimate(plan));
@@ -39,14 +40,15 @@ pub fn plan_as_text(plan: &PlannedLayout) -> String {
     lines.join("\n")
 }
 
-/// Nodes copy at the same time, so the one with the most decides.
+/// Nodes transfer in parallel, so the node that gains the most data determines the time.
 fn estimate(plan: &PlannedLayout) -> Option<String> {
     let bytes = |copies: u32| Some(plan.partition_bytes?.saturating_mul(copies.into()));
     let most = bytes(plan.shares.iter().map(|share| share.gained).max()?)?;
     let time = HumanDuration(PHASES + Duration::from_secs(most / COPY_RATE));
     let (all, rate) = (DecimalBytes(bytes(plan.moved)?), COPY_RATE / 1_000_000);
     Some(format!(
-        "about {all}, which takes {time} if each node copies {rate} MB/s; beside clients copies may be {SLOWER_BESIDE_CLIENTS} times slower"
+        "about {all}, which takes {time} at {rate} MB/s per node; under client load the rebalance may be \
+         {SLOWER_BESIDE_CLIENTS} times slower"
     ))
 }
 
@@ -69,14 +71,16 @@ fn shares(plan: &PlannedLayout) -> String {
 fn warning(warning: &PlanWarning, n: u8) -> String {
     match warning {
         PlanWarning::FewZones { zones } => format!(
-            "warning: the {n} copies of a key are in only {zones} zone(s), so several fail together: give every node a zone, and use at least {n}"
+            "warning: the {n} replicas of a key are in only {zones} zone(s), so several fail together: give every \
+             node a zone, and use at least {n}"
         ),
         PlanWarning::Unbalanced {
             node,
             partitions,
             fair,
         } => format!(
-            "warning: {node} gets {partitions} partitions where its capacity asks for {fair}: make the capacities of nodes and zones more alike"
+            "warning: {node} gets {partitions} partitions but its capacity calls for {fair}: even out the capacities \
+             of nodes and zones"
         ),
     }
 }

@@ -1,4 +1,4 @@
-//! The progress of a change of the layout, and the wait for its end.
+//! Progress of a layout change, and the wait for its end.
 
 use std::time::{Duration, Instant};
 
@@ -12,13 +12,13 @@ use crate::failure::Failure;
 use crate::failure_kind::FailureKind;
 use crate::output;
 
-/// The time between two looks at a change that is waited for.
+/// Interval between polls of the cluster.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
-/// The time until the progress of a change that stands still is printed again.
+/// Interval at which unchanged progress is printed again.
 const REPEAT_EVERY: Duration = Duration::from_secs(10);
 
-/// Waits until an epoch is settled on all nodes that are up, and those of them that have left may be stopped.
+/// Waits until an epoch is stable on all nodes that are up, and the decommissioned ones among them have drained.
 pub async fn settled(client: &Client, epoch: u64) -> Result<(), Failure> {
     let phase = Phase::Stable;
     let (end, mut shown, mut since) = (View { epoch, phase }, None, Instant::now());
@@ -28,7 +28,7 @@ pub async fn settled(client: &Client, epoch: u64) -> Result<(), Failure> {
             output::note(&progress(&cluster));
             return check_not_cancelled(client, epoch).await;
         }
-        // Each reply may come from another node, and some are behind.
+        // Each reply may come from a different node, and some nodes lag.
         let is_news = cluster.view.epoch >= epoch && Some(cluster.view) > shown;
         if is_news && cluster.view < end || since.elapsed() >= REPEAT_EVERY {
             output::note(&progress(&cluster));
@@ -45,7 +45,7 @@ async fn check_not_cancelled(client: &Client, epoch: u64) -> Result<(), Failure>
         .iter()
         .any(|record| record.events.contains(&cancelled))
     {
-        output::note(&format!("the change to epoch {epoch} was cancelled"));
+        output::note(&format!("the layout change to epoch {epoch} was cancelled"));
         return Err(Failure::Shown(FailureKind::Refused));
     }
     Ok(())
@@ -56,18 +56,18 @@ fn has_ended(cluster: &ClusterDescription, end: View) -> bool {
     cluster.view >= end && up.all(|own| own.view >= end && !cluster.draining.contains(&own.node))
 }
 
-/// How far the change is, and what it waits for.
+/// The phase of the layout change, and the nodes that it waits for.
 pub fn progress(cluster: &ClusterDescription) -> String {
     let (View { epoch, phase }, moving) = (cluster.view, cluster.moving);
     if phase == Phase::Stable {
         let draining = cluster.draining.iter();
         let notes: String = draining.map(|node| has_data(cluster, *node)).collect();
-        return format!("epoch {epoch}, no change under way{notes}");
+        return format!("epoch {epoch}, no layout change in progress{notes}");
     }
     let awaited: Vec<_> = cluster.waits_for.iter().map(NodeId::to_string).collect();
     let waits = match awaited.is_empty() {
         true => String::new(),
-        false => format!("; it waits for {}", awaited.join(", ")),
+        false => format!("; waiting for {}", awaited.join(", ")),
     };
     let mut awaited = cluster
         .members
@@ -75,18 +75,22 @@ pub fn progress(cluster: &ClusterDescription) -> String {
         .filter(|own| cluster.waits_for.contains(&own.node));
     let is_stuck = phase <= Phase::Copying && awaited.any(|own| !own.is_up);
     let advice = if is_stuck {
-        "; start those that are down, or run `cartwheel cluster cancel`"
+        "; start the nodes that are down, or run `cartwheel cluster cancel`"
     } else {
         ""
     };
-    format!("change to epoch {epoch}: {phase}, {moving} copies of partitions move{waits}{advice}")
+    format!(
+        "layout change to epoch {epoch}: {phase}, {moving} partition replicas move{waits}{advice}"
+    )
 }
 
 fn has_data(cluster: &ClusterDescription, node: NodeId) -> String {
     let mut members = cluster.members.iter();
     match members.any(|member| member.node == node && member.is_up) {
         true => format!("; {node} must not be stopped yet"),
-        false => format!("; {node} is down and may have data: start it once more, or remove it"),
+        false => format!(
+            "; {node} is down and may have data: start it so that it can drain, or force-remove it"
+        ),
     }
 }
 
@@ -137,8 +141,8 @@ pub(super) mod tests {
         cluster.waits_for = vec![NodeId(2), NodeId(3)];
         assert_eq!(
             progress(&cluster),
-            "change to epoch 2: copying, 12 copies of partitions move; it waits for node-2, node-3; \
-             start those that are down, or run `cartwheel cluster cancel`"
+            "layout change to epoch 2: copying, 12 partition replicas move; waiting for node-2, node-3; \
+             start the nodes that are down, or run `cartwheel cluster cancel`"
         );
     }
 

@@ -1,4 +1,4 @@
-//! `cartwheel dev add` and `cartwheel dev remove`: a running cluster gets a node more or less.
+//! `cartwheel dev add` and `cartwheel dev remove`: grow or shrink a running local cluster.
 
 use std::num::ParseIntError;
 use std::path::{Path, PathBuf, absolute};
@@ -18,7 +18,7 @@ use crate::failure::Failure;
 use crate::local_cluster::{ClusterFileError, Plan, PlannedNode, as_text};
 use crate::output::{self, Format};
 
-/// Time for the other nodes to hear of a new one.
+/// Timeout for the other nodes to learn of a new node.
 const NEWS_WAIT: Duration = Duration::from_secs(30);
 
 /// Longer than `dev` waits for a node before it kills it.
@@ -26,9 +26,9 @@ const STOP_WAIT: Duration = Duration::from_secs(15);
 
 #[derive(Debug, Subcommand)]
 pub enum Resize {
-    /// Start one more node, and move its share of the data to it
+    /// Start and bootstrap one more node, and wait for the rebalance
     Add(Add),
-    /// Move the data of a node to the others, and stop it
+    /// Decommission a node, and stop it
     Remove(Remove),
 }
 
@@ -80,13 +80,12 @@ impl RunningCluster {
         Ok(Self { plan })
     }
 
-    /// A client of some nodes.
     async fn client(&self, nodes: &[PlannedNode]) -> Result<Client, cartwheel_client::Error> {
         let client = Client::builder().endpoints(nodes.iter().map(|node| &node.client));
         client.cluster(self.plan.cluster()).build().await
     }
 
-    /// Waits until the others know a new node, apart from those that are down.
+    /// Waits until all nodes that are up list the new node.
     async fn until_listed(&self, new: NodeId) {
         let began = Instant::now();
         for node in &self.plan.nodes {
@@ -130,13 +129,13 @@ impl RunningCluster {
             let running = as_text(&self.plan.roster().read()?);
             return Err(ClusterFileError::NoNode { node: id, running }.into());
         };
-        // The others have to know that it is empty before it stops.
+        // The other nodes must know that the node has drained before it stops.
         let client = match others.is_empty() {
             true => self.client(&self.plan.nodes).await?,
             false => self.client(&others).await?,
         };
         empty(&client, NodeId(id.into()), format).await?;
-        // Another command may have changed it meanwhile.
+        // Another command may have changed the roster meanwhile.
         let mut nodes = self.plan.roster().read()?;
         nodes.remove(&id);
         self.plan.roster().write(&nodes)?;
@@ -154,7 +153,7 @@ impl RunningCluster {
     }
 }
 
-/// Moves the data of a node to the others, if it has any.
+/// Decommissions a node, if it has any data.
 async fn empty(client: &Client, node: NodeId, format: Option<Format>) -> Result<(), Failure> {
     let cluster = client.cluster().await?;
     let member = cluster.members.iter().find(|member| member.node == node);
@@ -171,13 +170,13 @@ async fn empty(client: &Client, node: NodeId, format: Option<Format>) -> Result<
     }
     let moved = move_data(client, format).await;
     if moved.is_err() && member.state == MemberState::Active {
-        // Else the next commit would let it leave.
+        // Unstage the leave, or the next commit would decommission the node.
         change(client, vec![node], MemberState::Active).await?;
     }
     moved
 }
 
-/// Whether a node lists another one. One that does not reply is not waited for.
+/// Whether a node lists the new node. True if it does not reply, so that it is not waited for.
 async fn lists(client: &Client, new: NodeId) -> bool {
     let described = client.cluster().await;
     described.map_or(true, |cluster| {

@@ -1,4 +1,4 @@
-//! The nodes of a local cluster while it runs: some end, and `dev add` and `dev remove` want more or fewer.
+//! Supervision of a running local cluster: nodes that exit, and roster changes by `dev add` and `dev remove`.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -16,10 +16,10 @@ use crate::failure::Failure;
 use crate::local_cluster::{NodeProcess, Plan, ProcessError};
 use crate::output;
 
-/// The time between two questions whether nodes that have ended were given up, and for the reply.
+/// Interval between checks whether exited nodes are still members, and the timeout of each check.
 const ASK_EVERY: Duration = Duration::from_secs(1);
 
-/// Reports each node that ends while the others run on, and follows the roster. Returns when the last has ended.
+/// Reports each node that exits, and follows the roster. Returns when the last node has exited.
 pub async fn watch(plan: &Plan, settings: &[Setting], nodes: &mut Vec<NodeProcess>) -> Failure {
     let mut known = plan.nodes.iter().map(|node| node.id).collect();
     let (mut ended, mut asked) = (BTreeSet::new(), Instant::now());
@@ -47,7 +47,7 @@ pub async fn watch(plan: &Plan, settings: &[Setting], nodes: &mut Vec<NodeProces
     Failure::AllEnded
 }
 
-/// The command that starts a node again as it was, for a shell.
+/// The shell command that restarts a node with the same settings.
 fn restart(config: &Path, settings: &[Setting]) -> String {
     let config = quoted(&config.display().to_string());
     let settings = settings
@@ -65,8 +65,8 @@ fn quoted(word: &str) -> String {
     }
 }
 
-/// Takes nodes off the roster that have ended and that an operator has given up or let leave: they can't start again, and the next
-/// start of the cluster would fail with them.
+/// Takes exited nodes off the roster once they are decommissioned or force-removed: they can't start again, so the next
+/// start of the cluster would fail.
 async fn drop_given_up(plan: &Plan, ended: &mut BTreeSet<u8>, nodes: &[NodeProcess]) {
     let Ok(Ok(members)) = timeout(ASK_EVERY, members(plan, nodes)).await else {
         return;
@@ -84,7 +84,7 @@ async fn drop_given_up(plan: &Plan, ended: &mut BTreeSet<u8>, nodes: &[NodeProce
         if ended.remove(&id) && running.remove(&id) && plan.roster().write(&running).is_ok() {
             let node = plan.node(id);
             output::note(&format!(
-                "{} is no member any more, and is not started again; {} may be deleted",
+                "{} is no longer a member and will not be restarted; {} may be deleted",
                 node.name(),
                 node.folder.display()
             ));
@@ -99,7 +99,6 @@ async fn members(plan: &Plan, nodes: &[NodeProcess]) -> Result<Vec<ClusterMember
     Ok(client.cluster().await?.members)
 }
 
-/// The next node that ends.
 async fn next_end(nodes: &mut [NodeProcess]) -> (u8, ProcessError) {
     let ends = nodes
         .iter_mut()
@@ -107,18 +106,18 @@ async fn next_end(nodes: &mut [NodeProcess]) -> (u8, ProcessError) {
     select_all(ends).await.0
 }
 
-/// Starts and stops nodes, as the roster has changed.
+/// Starts and stops nodes to match the roster.
 async fn follow(
     plan: &Plan,
     settings: &[Setting],
     known: &mut BTreeSet<u8>,
     nodes: &mut Vec<NodeProcess>,
 ) {
-    // The command that meets a damaged roster reports it.
+    // A damaged roster is reported by the next command that reads it.
     let Ok(wanted) = plan.roster().read() else {
         return;
     };
-    // A new node asks one that runs now for the others.
+    // A new node needs a running node as its seed.
     let plan = plan.with(&wanted);
     for id in wanted.difference(known) {
         let node = plan.node(*id);

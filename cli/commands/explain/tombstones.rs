@@ -1,4 +1,4 @@
-//! Why the owners of a deleted key still have its record.
+//! Why the owners of a deleted key have not purged its tombstone.
 
 use cartwheel::message::client::{TombstoneDescription, TombstoneWait};
 use cartwheel::node::NodeId;
@@ -13,13 +13,12 @@ use crate::members::{self, Reply};
 #[derive(Serialize)]
 pub struct Kept {
     node: NodeId,
-    /// Empty if it has none.
+    /// Empty if the owner has no tombstone.
     reasons: Vec<String>,
     /// Reason why the owner did not reply.
     error: Option<String>,
 }
 
-/// Asks each owner of a key.
 pub async fn ask_owners(target: &Target, bucket: &str, key: &[u8]) -> Result<Vec<Kept>, Failure> {
     let located = target.connect().await?.bucket(bucket).locate(key).await?;
     let request = async |client: Client| client.bucket(bucket).tombstone(key).await;
@@ -58,7 +57,8 @@ fn reason(wait: &TombstoneWait) -> String {
         } => {
             let (origin, needed) = (dot.origin, dot.counter);
             format!(
-                "the last known clock of {owner} is at {counter} for origin {origin}, and comparisons have to raise it to {needed}"
+                "the last known clock of {owner} is at {counter} for origin {origin}, and anti-entropy must raise \
+                 it to {needed}"
             )
         }
         TombstoneWait::GracePeriod { left_ms } => {
@@ -66,9 +66,11 @@ fn reason(wait: &TombstoneWait) -> String {
             format!("it waits at least {seconds} s more for late writes (repair.max_write_age_ms)")
         }
         TombstoneWait::Fallback { node } => {
-            format!("{node} has records of the partition to deliver")
+            format!("{node} still has to hand off records of the partition")
         }
-        TombstoneWait::Exchange { peer } => format!("it waits for a comparison with {peer}"),
-        TombstoneWait::Scrub => "the next pass of the scrub removes it".to_owned(),
+        TombstoneWait::Exchange { peer } => {
+            format!("it waits for an anti-entropy exchange with {peer}")
+        }
+        TombstoneWait::Scrub => "the next scrub purges it".to_owned(),
     }
 }

@@ -12,7 +12,7 @@ use crate::output;
 /// The proofs of all owners together.
 #[derive(Serialize)]
 pub struct Equality {
-    /// All owners have every write that any of them had so many milliseconds ago.
+    /// All owners have every write that any of them had this many milliseconds ago.
     pub equal_ms: Option<u64>,
     slices: Vec<Slice>,
 }
@@ -25,7 +25,7 @@ struct Slice {
 }
 
 impl Equality {
-    /// Joins the proofs. A member that has not replied may own slices that nobody has named.
+    /// Combines the proofs. A member that has not replied may own slices that no proof names.
     pub fn new(proofs: impl Iterator<Item = SliceProof>, all_replied: bool) -> Self {
         let mut by_slice = BTreeMap::<_, Vec<_>>::new();
         for proof in proofs {
@@ -86,7 +86,6 @@ fn oldest(mut ages: impl Iterator<Item = Option<u64>>) -> Option<u64> {
     ages.try_fold(0, |oldest, age| Some(age?.max(oldest)))
 }
 
-/// An age in words.
 pub fn ago(age_ms: Option<u64>) -> String {
     match age_ms {
         Some(age_ms) => format!("{} ago", HumanDuration(Duration::from_millis(age_ms))),

@@ -38,14 +38,14 @@ impl<'a> LostStore<'a> {
         if is_open(path) {
             return Err(refused(
                 path,
-                "its node runs: only a stopped node can be salvaged",
+                "its node is running: only a stopped node can be salvaged",
             ));
         }
         let store = NodeStore::open(config, memory, &[], None, accept_lost_writes)?;
         Ok(Self { store, path })
     }
 
-    /// The buckets as the node knew them: beyond a cut the same id may have gone to another name.
+    /// The buckets as the node knew them: across a network partition, the same id may have been given to another name.
     pub fn buckets(&self) -> Result<Vec<Bucket>, Failure> {
         let mut buckets = vec![Bucket::default_bucket(N_DEFAULT)];
         let key = Bytes::from_static(LayoutState::KEY);
@@ -56,7 +56,7 @@ impl<'a> LostStore<'a> {
         Ok(buckets)
     }
 
-    /// The next records of a partition behind a stored key; none at its end.
+    /// The next records of a partition after a stored key; empty at the partition's end.
     pub fn page(&self, partition: u16, after: &Bytes) -> Result<Vec<(Bytes, Bytes)>, Failure> {
         let [high, low] = partition.to_be_bytes();
         let from = successor(after).max(Bytes::copy_from_slice(&[high, low]));

@@ -21,14 +21,14 @@ pub enum OfferError {
     Request(#[from] Error),
 }
 
-/// The numbers of values of one key.
+/// Counts of the values of one key.
 #[derive(Default, Serialize)]
 pub struct Offered {
-    /// Those that the cluster had.
+    /// Values that the cluster had.
     pub present: usize,
-    /// Those that it lacked.
+    /// Values that the cluster lacked.
     pub missing: usize,
-    /// Those of them that are older than its value, where the last writer wins.
+    /// Missing values that are older than the cluster's value, in a last-writer-wins bucket.
     pub older: usize,
     pub written: usize,
 }
@@ -37,7 +37,7 @@ pub struct Offered {
 pub struct Offers {
     pub client: Client,
     pub buckets: Vec<Bucket>,
-    /// The members that own data.
+    /// Number of members that own data.
     pub owners: u8,
     pub secret: ContextSecret,
     pub writes: bool,
@@ -45,7 +45,7 @@ pub struct Offers {
 }
 
 impl Offers {
-    /// Counts in `offered`, also before an error.
+    /// Updates `offered` as it goes, so that the counts are valid after an error too.
     pub async fn offer(
         &self,
         bucket: &str,
@@ -75,7 +75,7 @@ impl Offers {
         Ok(())
     }
 
-    /// From all owners: a newer value or a delete may be on one alone.
+    /// Reads from all owners: a newer value or a delete may be on only one of them.
     async fn read(&self, policy: &Bucket, key: &Bytes) -> Result<(Object, Context), OfferError> {
         let get = self.client.bucket(&policy.name).get(key);
         let found = get.r(policy.n.min(self.owners)).strict().await?;
@@ -102,7 +102,7 @@ impl Offers {
     }
 }
 
-/// A value that an earlier salvage has written has another dot, and the same contents.
+/// Compares contents: a value that an earlier salvage has written has a different dot.
 fn unless_present(value: &Value, found: &Object) -> Option<(Bytes, Attributes)> {
     let Value::Live { bytes, attributes } = value else {
         return None;

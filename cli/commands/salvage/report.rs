@@ -67,7 +67,7 @@ impl Report {
         if line.offered.missing == 0 && line.error.is_none() {
             return Ok(());
         }
-        // Not as a failure of the output: a closed pipe would then pass for a complete salvage.
+        // Not `Failure::Output`: a closed pipe would then look like a complete salvage.
         let (action, path) = ("finish the salvage without", "standard output".into());
         output::show(self.format, line, Line::as_text).map_err(|cause| Failure::File {
             action,

@@ -48,7 +48,7 @@ pub(crate) trait Item: Clone + Send + Sync + 'static {
     /// Converts an outcome. With `in_doubt`, an earlier attempt may have been applied too.
     fn output(done: Self::Done, in_doubt: bool) -> Self::Output;
 
-    /// Changes the item as a refusal asks. Returns false if it can't.
+    /// Restamps the item if the refusal asks for it. Returns false otherwise.
     fn restamps(&mut self, _refusal: &RequestError, _clock: &WriteClock) -> bool {
         false
     }

@@ -37,7 +37,7 @@ enum State<Done> {
     Waiting,
     /// Refused, possibly temporarily.
     Refused(RequestError),
-    /// Refused, and changed as the refusal asks.
+    /// Refused, and restamped for the next attempt.
     Restamped,
     Stable(Result<Done, Error>),
 }
@@ -112,8 +112,8 @@ impl<I: Item> Part<I> {
         let too_large =
             |refusal: &RequestError| matches!(refusal, RequestError::AnswerTooLarge { .. });
         if refusals.iter().all(too_large) {
-            // Items that did not fit into the reply are retried without the others. This ends, since
-            // each time some did fit.
+            // Items that did not fit into the reply are retried without the others. This terminates, since each round
+            // completes some items.
             let fewer = !refusals.is_empty() && refusals.len() < asked;
             return fewer.then_some(Duration::ZERO);
         }
@@ -141,7 +141,7 @@ impl<I: Item> Place<I> {
 
     fn begin_again(&mut self) {
         if let State::Refused(RequestError::AnswerTooLarge { .. }) = self.state {
-            // It has not failed: there were too many others.
+            // Not a failure of this item: the reply was full.
             self.failed.pop();
         }
         self.state = State::Waiting;
@@ -171,7 +171,7 @@ impl<I: Item> Place<I> {
         match self.state {
             State::Stable(outcome) => Some(outcome.map(|done| I::output(done, in_doubt))),
             State::Refused(_) | State::Restamped => Some(Err(Error::of(self.failed))),
-            // Unreachable: every round settles or refuses all items that it sent.
+            // Unreachable: every round completes or refuses all items that it sent.
             State::Waiting => None,
         }
     }

@@ -83,7 +83,7 @@ impl Calls {
             return Err(cause.clone());
         }
         self.quiet_since.get_or_insert(now);
-        // Never zero, so that no id is zero: that is the id of errors for the connection.
+        // Never zero: call id 0 is reserved for errors of the whole connection.
         self.generation = self.generation.wrapping_add(1).max(1);
         let (sender, answer) = oneshot::channel();
         let slot = self.slots.insert(Waiting {
@@ -151,7 +151,7 @@ impl Calls {
         same.then(|| self.slots.remove(slot))
     }
 
-    /// Notes data from the node, which restarts the time of silence if calls are in flight.
+    /// Records data from the node, which resets the silence timer if calls are in flight.
     pub(super) fn received(&mut self, now: Instant) {
         self.quiet_since = (!self.slots.is_empty()).then_some(now);
     }
@@ -186,8 +186,8 @@ impl Calls {
     }
 }
 
-/// The time for the node: a little less than remains, so that its own timeout error arrives before
-/// the deadline.
+/// The timeout sent to the node: a little less than the remaining time, so that the node's own timeout error arrives
+/// before the deadline.
 fn remaining_ms(left: Duration) -> u32 {
     let reserve = (left / 10).min(ANSWER_RESERVE_MAX);
     let millis = (left - reserve).as_millis().max(1);

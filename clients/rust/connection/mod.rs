@@ -140,7 +140,7 @@ impl Connection {
         let cause = match outcome {
             Ok(Ok(frame)) => return Ok(frame),
             Ok(Err(Lost::Broken(cause))) => AttemptError::Connection(cause),
-            // Or the task of the connection was dropped, with the client.
+            // `Err`: the connection's task was dropped with the client.
             Ok(Err(Lost::Expired)) | Err(_) => AttemptError::NoReply,
         };
         Err(Failure { cause, sent: true })

@@ -26,7 +26,7 @@ const HELLO_CALL: u64 = 1;
 pub(crate) struct Handshake {
     pub(crate) hello: Hello,
     pub(crate) patience: Duration,
-    /// Takes the time of each `Welcome`.
+    /// Updated with the cluster time in each `Welcome`.
     pub(crate) clock: WriteClock,
 }
 

@@ -1,4 +1,4 @@
-//! One endpoint: its latency, and its pause after a setback.
+//! One endpoint: its latency, and its backoff after a setback (it failed or was slow).
 
 use std::time::Duration;
 
@@ -13,10 +13,10 @@ const PAUSE_MIN: Duration = Duration::from_millis(20);
 /// The longest pause. Jitter adds up to half of it.
 const PAUSE_MAX: Duration = Duration::from_secs(8);
 
-/// An endpoint that was up for so long since its last setback begins with a short pause again.
+/// After this long without a setback, an endpoint's backoff starts from the minimum again.
 const STEADY_AFTER: Duration = Duration::from_secs(30);
 
-/// The time between two comparisons of an endpoint that is up with the others.
+/// Interval between checks of a healthy endpoint's latency against the other endpoints.
 const JUDGE_EVERY: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Default)]
@@ -34,7 +34,7 @@ pub(super) struct Endpoint {
 }
 
 impl Endpoint {
-    /// Ends in a pause: at least `least`, and twice the last one unless that is long ago.
+    /// Starts a pause: at least `least`, and twice the last pause unless the endpoint has been steady since.
     pub(super) fn put_back(
         &mut self,
         state: PeerState,
@@ -58,12 +58,12 @@ impl Endpoint {
         self.state = PeerState::Up;
     }
 
-    /// Whether something that began at this time tells more than the last setback.
+    /// Whether a request or connection that began at `began` is newer than the last setback.
     pub(super) fn is_news(&self, began: Moment) -> bool {
         began >= self.set_back
     }
 
-    /// When the next request may go to it although there are better ones; at once if it is up.
+    /// When the endpoint is due for its next probe; at once if it is up.
     pub(super) fn next_try(&self) -> Moment {
         match self.state {
             PeerState::Up => Moment::default(),
@@ -71,14 +71,13 @@ impl Endpoint {
         }
     }
 
-    /// Puts the next try off if this is one.
+    /// Postpones the next probe if this request is a probe.
     pub(super) fn take_try(&mut self, now: Moment) {
         if self.next_try <= now {
             self.next_try = now.after(self.pause);
         }
     }
 
-    /// Shortens the pause.
     pub(super) fn hurry(&mut self, pause: Duration) {
         self.next_try = self.next_try.min(self.set_back.after(pause));
     }
@@ -92,7 +91,7 @@ impl Endpoint {
         latencies.observe(latency, is_rare, now);
     }
 
-    /// The usual latency in microseconds, if there were enough requests lately.
+    /// The typical latency in microseconds, if there were enough recent requests.
     pub(super) fn latency(&self, access: Access, now: Moment) -> Option<u32> {
         match access {
             Access::Read => self.reads.micros(now),
@@ -100,8 +99,8 @@ impl Endpoint {
         }
     }
 
-    /// Whether a reply is to decide on the state: after a setback each that tells more, otherwise one now and
-    /// then.
+    /// Whether this reply should update the state: after a setback, every reply to a newer request; otherwise one reply
+    /// per `JUDGE_EVERY`.
     pub(super) fn take_judgement(&mut self, sent: Moment, now: Moment) -> bool {
         let is_due = match self.state {
             PeerState::Up => now.since(self.judged) >= JUDGE_EVERY,
@@ -114,7 +113,7 @@ impl Endpoint {
     }
 }
 
-/// Up to half of a pause, so that clients don't come back at the same time.
+/// Up to half of a pause, so that clients don't retry at the same time.
 fn jitter(pause: Duration, entropy: &mut dyn Entropy) -> Duration {
     let share = u32::from(entropy.next_u64() as u16);
     pause * share / (2 * u32::from(u16::MAX))

@@ -2,16 +2,16 @@
 //!
 //! | state | requests |
 //! |---|---|
-//! | up | by turns |
-//! | slow | those that no better endpoint can take |
-//! | down | those that no other endpoint can take, first where the pause ends first |
+//! | up | round-robin |
+//! | slow | only if no healthier endpoint is available |
+//! | down | only if no other endpoint is available; the earliest end of a pause first |
 //!
-//! A slow or failed endpoint is put back for a pause with jitter. The next request after the pause is its
-//! try, alone: a good reply ends the setback, a bad one doubles the pause. One that fails again soon after a
-//! good reply continues with the pause that it had, so that flapping costs less and less.
+//! A slow or failed endpoint has a *setback*: it is avoided for a pause with jitter. After the pause it gets a single
+//! request as a probe: a good reply ends the setback, a bad reply doubles the pause. An endpoint that fails again soon
+//! after a good reply continues from its last pause, so that flapping costs less and less.
 //!
-//! Many requests are in flight when an endpoint fails, and all of them fail with it. Only what began after
-//! the last setback counts as another.
+//! Many requests are in flight when an endpoint fails, and all of them fail with it. Only requests that began after the
+//! last setback count as a new setback.
 
 mod endpoint;
 
@@ -23,17 +23,17 @@ use cartwheel_wire::message::Access;
 use cartwheel_wire::time::Moment;
 use endpoint::Endpoint;
 
-/// The first pause of a slow endpoint: each of its tries costs a request some time.
+/// The first pause of a slow endpoint: each probe delays a request.
 const SLOW_PAUSE: Duration = Duration::from_secs(1);
 
-/// The health of all endpoints, by their numbers.
+/// The health of all endpoints, by index.
 #[derive(Debug)]
 pub(crate) struct Health(Vec<Endpoint>);
 
-/// The place of an endpoint among those that could get a request, the best first.
+/// An endpoint's rank for the next request, the best first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Rank {
-    /// Its pause is over: the request is its try.
+    /// The pause is over: the request is the endpoint's probe.
     Due,
     Up,
     Slow,
@@ -42,12 +42,12 @@ pub(crate) enum Rank {
 }
 
 impl Health {
-    /// The health of so many endpoints, all of them up.
+    /// All endpoints start as up.
     pub(crate) fn new(endpoints: usize) -> Self {
         Self((0..endpoints).map(|_| Endpoint::default()).collect())
     }
 
-    /// The rank of an endpoint. A request that has failed elsewhere is nobody's try.
+    /// The rank of an endpoint. A retry is never used as a probe.
     pub(crate) fn rank(&self, endpoint: usize, is_retry: bool, now: Moment) -> Rank {
         let endpoint = &self.0[endpoint];
         match endpoint.state {
@@ -58,13 +58,13 @@ impl Health {
         }
     }
 
-    /// Notes that a request goes to an endpoint. If it is a try, the next one has to wait.
+    /// Records that a request is sent to an endpoint. A probe postpones the next probe.
     pub(crate) fn sent(&mut self, endpoint: usize, now: Moment) {
         self.0[endpoint].take_try(now);
     }
 
-    /// Notes a good reply to a request that was sent at `sent`. Latencies are compared for requests of one
-    /// key, which have an `access`; others differ too much in length.
+    /// Records a good reply to a request that was sent at `sent`. Latencies are compared only for single-key requests,
+    /// which have an `access`; other requests vary too much in size.
     pub(crate) fn replied(
         &mut self,
         endpoint: usize,
@@ -101,7 +101,7 @@ impl Health {
         }
     }
 
-    /// The endpoint of these whose pause ends first, and when.
+    /// The endpoint in `among` whose pause ends first, and when.
     pub(crate) fn next_try(&self, among: &[usize]) -> (usize, Moment) {
         let tries = among
             .iter()

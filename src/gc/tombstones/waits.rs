@@ -1,4 +1,4 @@
-//! What a tombstone waits for, as operators are told.
+//! Why a tombstone is not purged yet, as reported to operators.
 
 use std::iter;
 
@@ -24,7 +24,7 @@ pub struct KeptTombstone {
 }
 
 impl GcRounds {
-    /// The reasons of the first step that a tombstone has not passed; at least one.
+    /// The reasons why a tombstone has not passed its next GC step; at least one.
     pub fn waits_of(
         &self,
         tombstone: &KeptTombstone,
@@ -41,7 +41,7 @@ impl GcRounds {
             self.stage_waits(now),
         ];
         let first = steps.into_iter().find(|waits| !waits.is_empty());
-        // A node without peers goes on at its next round.
+        // A node without peers continues at its next round.
         first.unwrap_or_else(|| vec![TombstoneWait::GracePeriod { left_ms: 0 }])
     }
 
@@ -73,7 +73,7 @@ impl GcRounds {
             .collect()
     }
 
-    /// What the current round waits for.
+    /// The reasons why the current round waits.
     pub fn stage_waits(&self, now: Moment) -> Vec<TombstoneWait> {
         let peers = match &self.step {
             Stage::Aging(until) if now < *until => {

@@ -2,9 +2,9 @@
 //!
 //! This is a minimum-cost flow by successive shortest paths (Ahuja, Magnanti, Orlin: Network Flows,
 //! section 9.7) on a graph that is never written down: it would have an arc for each partition and node.
-//! Its vertices are the nodes, and an arc leads from a to b where b may take a place of a. The length of an
-//! arc is the number of moves that this adds: 1, 0, or −1 where b gets back what it had. Each path leads
-//! from a node with too many places to one with too few, and each place on it goes one node further.
+//! Its vertices are the nodes, and an arc leads from a to b where b may take a place of a. The length of an arc is the
+//! number of moves that this adds: 1, 0, or −1 where b regains a place that it had. Each path leads from a node with
+//! too many places to one with too few, and each place on it goes one node further.
 //!
 //! One more vertex, the *pool*, stands for the rounding of shares: a node that may have one more place
 //! leads to it, and it leads to each node that can spare one.
@@ -16,13 +16,13 @@
 use super::places::Places;
 use super::shares::Bounds;
 
-/// The most moves that an exchange adds.
+/// The most moves that one change of owner adds.
 const MOVES_MAX: i64 = 1;
 
-/// Who may take a place from its owner.
+/// Which nodes may take a place from its owner.
 pub trait Rules {
-    /// Adds each node of `open` that may, with the number of moves that this adds. It may leave out those
-    /// beyond `moves_max`, and add others than the open ones.
+    /// Adds each node of `open` that may take the place, with the number of moves that this adds. It may omit nodes
+    /// beyond `moves_max`, and add nodes outside `open`.
     fn takers(
         &self,
         places: &Places,
@@ -36,7 +36,7 @@ pub trait Rules {
     fn left(&mut self, partition: usize, node: usize);
 }
 
-/// The solver. At the start, no exchange within one partition may save moves.
+/// The solver. At the start, no swap within one partition may save moves.
 pub struct Balance<'a, R> {
     pub places: &'a mut Places,
     pub rules: &'a mut R,
@@ -45,7 +45,7 @@ pub struct Balance<'a, R> {
     potentials: Vec<i64>,
 }
 
-/// An arc's beginning: a vertex, and the place that it gives away. The pool gives none.
+/// An arc's tail: a vertex, and the place that it gives away. The pool gives none.
 type Origin = (usize, Option<usize>);
 
 /// How a vertex was reached.
@@ -60,14 +60,14 @@ struct Search {
     /// The distance that is being searched, and the number of arcs.
     distance: i64,
     arcs: usize,
-    /// Whether nothing is further away.
+    /// Whether no vertex is further away.
     is_complete: bool,
     labels: Vec<Option<Label>>,
     /// The vertices with a label, by the number of arcs that lead to them.
     reached: Vec<Vec<usize>>,
     /// The nodes without a label.
     open: Vec<usize>,
-    /// What the pool has to give, or to take if it is below 0.
+    /// The pool's surplus of places; a deficit if below 0.
     pool: i64,
 }
 
@@ -89,7 +89,7 @@ impl<'a, R: Rules> Balance<'a, R> {
         }
     }
 
-    /// The shortest path from any vertex that has too much to any that has too little.
+    /// The shortest path from any vertex with a surplus to any with a deficit.
     fn search(&self) -> Option<(Search, usize)> {
         let mut search = self.start()?;
         loop {
@@ -104,7 +104,7 @@ impl<'a, R: Rules> Balance<'a, R> {
         }
     }
 
-    /// Labels the vertices that have too much. `None`: there are none.
+    /// Labels the vertices with a surplus; `None` if there are none.
     fn start(&self) -> Option<Search> {
         let has_too_much = |node: &usize| self.places.count(*node) > self.bounds[*node].most;
         let (mut sources, open): (Vec<_>, Vec<_>) = (0..self.pool()).partition(has_too_much);
@@ -143,12 +143,12 @@ impl<'a, R: Rules> Balance<'a, R> {
         settled.sum::<usize>() as i64 - self.places.len() as i64
     }
 
-    /// Labels what is at the current distance, the fewest arcs first. Ends at a vertex that has too little.
+    /// Labels the vertices at the current distance, the fewest arcs first. Ends at a vertex with a deficit.
     fn sweep(&self, search: &mut Search) -> Option<usize> {
         search.arcs = 0;
         while let Some(reached) = search.reached.get(search.arcs).cloned() {
             search.arcs += 1;
-            // The pool first: it costs one look, and is often what is wanted.
+            // The pool first: it costs one check, and is often the target.
             let mut nodes = reached.iter();
             let end = nodes.find_map(|from| self.follow_to_pool(search, *from));
             let mut nodes = reached.iter();
@@ -173,7 +173,7 @@ impl<'a, R: Rules> Balance<'a, R> {
             takers.extend(search.open.iter().filter(can_spare).map(|node| (*node, 0)));
             return self.reach(search, (from, None), &takers);
         }
-        // No node has a potential above 0, so what takes more moves is further away.
+        // No node has a potential above 0, so a node that takes more moves is further away.
         let moves_max = search.distance - search.distance_of(from) - self.potentials[from];
         search.is_complete &= moves_max >= MOVES_MAX;
         self.places.held(from).iter().find_map(|place| {
@@ -185,7 +185,7 @@ impl<'a, R: Rules> Balance<'a, R> {
         })
     }
 
-    /// Labels those of the takers that are at the current distance. Ends at one that has too little.
+    /// Labels the takers that are at the current distance. Ends at one with a deficit.
     fn reach(&self, search: &mut Search, from: Origin, takers: &[(usize, i64)]) -> Option<usize> {
         let start = search.distance_of(from.0) + self.potentials[from.0];
         let mut labelled = false;
@@ -211,7 +211,7 @@ impl<'a, R: Rules> Balance<'a, R> {
         self.places.count(vertex) < self.bounds[vertex].least
     }
 
-    /// Makes each arc of the path 0 long, and leaves none that is shorter.
+    /// Gives each arc of the path the length 0, and leaves no arc negative.
     fn shift_potentials(&mut self, search: &Search, end: usize) {
         let length = search.distance_of(end);
         for (potential, label) in self.potentials.iter_mut().zip(&search.labels) {
@@ -237,7 +237,7 @@ impl Search {
         self.labels[vertex].map_or(0, |label| label.distance)
     }
 
-    /// Labels a vertex, if it has no label and is not further away than what is being searched.
+    /// Labels a vertex, if it has no label and is within the distance being searched.
     fn label(&mut self, vertex: usize, distance: i64, from: Origin) -> bool {
         if self.labels[vertex].is_some() {
             return false;

@@ -12,7 +12,7 @@ use super::shares::Bounds;
 /// The turns to come: the earliest time first, with its node.
 type Turns = BTreeSet<(u64, usize)>;
 
-/// Fills what can be filled without moving anything else.
+/// Fills empty places as far as possible without moving others.
 pub fn fill(places: &mut Places, sets: &OwnerSets<'_>, bounds: &[Bounds]) {
     let mut turns: Turns = (0..sets.nobody())
         .filter_map(|node| turn(places, bounds, node))
@@ -31,7 +31,7 @@ pub fn fill(places: &mut Places, sets: &OwnerSets<'_>, bounds: &[Bounds]) {
     }
 }
 
-/// When a node gets its next place, if it has too few: somewhere within the time that one place takes it.
+/// When a node with too few places gets its next one: at a random time within its interval per place.
 fn turn(places: &Places, bounds: &[Bounds], node: usize) -> Option<(u64, usize)> {
     let (count, share) = (places.count(node) as u64, bounds[node].least as u64);
     let time = (count << 32) + (random(node as u64, count) >> 32);

@@ -1,4 +1,4 @@
-//! What a layout is computed from, and why there may be none.
+//! The input of a claim, and its errors.
 
 use std::collections::BTreeSet;
 
@@ -15,24 +15,23 @@ const PARTITIONS_MAX: usize = 1 << 16;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Candidate {
     pub node: NodeId,
-    /// Its share of all places in relation to other nodes, in any unit. One with 0 owns nothing: it is
-    /// about to leave.
+    /// Its share of all places relative to other nodes, in any unit. A node with 0 owns nothing: it is being
+    /// decommissioned.
     pub capacity: u32,
-    /// What fails together with this node: a rack, a room or a data centre.
+    /// Its failure domain: a rack, a room or a data centre.
     pub zone: String,
 }
 
 /// The input of [`claim`](super::claim).
 #[derive(Clone, Copy, Debug)]
 pub struct KeyRequest<'a> {
-    /// How many partitions there are.
     pub partitions: usize,
-    /// How many owners each gets: the largest n of all buckets.
+    /// Owners per partition: the largest replication factor (n) of all buckets.
     pub depth: usize,
     /// The members, in any order.
     pub candidates: &'a [Candidate],
-    /// The owners of each partition until now, the first one first. Empty for a new cluster; lists may
-    /// have any length, and may name nodes that are no candidates.
+    /// The current owners of each partition in order of preference. Empty for a new cluster; lists may have any length,
+    /// and may name nodes that are not candidates.
     pub current: &'a [Vec<NodeId>],
 }
 
@@ -41,42 +40,25 @@ pub struct KeyRequest<'a> {
 pub enum ClaimError {
     /// The number of partitions is not possible.
     #[error("{partitions} partitions: there must be 1 to {PARTITIONS_MAX}")]
-    Partitions {
-        /// How many were asked for.
-        partitions: usize,
-    },
+    Partitions { partitions: usize },
     /// The number of owners is not possible.
     #[error("{depth} owners for each partition: there must be 1 to {N_MAX}")]
-    Depth {
-        /// How many were asked for.
-        depth: usize,
-    },
+    Depth { depth: usize },
     /// The current layout has another number of partitions.
     #[error("the current layout has {current} partitions, and the new one {partitions}")]
-    PartitionsDiffer {
-        /// How many there are.
-        current: usize,
-        /// How many were asked for.
-        partitions: usize,
-    },
-    /// A node stands twice among the candidates.
+    PartitionsDiffer { current: usize, partitions: usize },
+    /// A node appears twice among the candidates.
     #[error("{node} is named twice: each node has one capacity and one zone")]
     Duplicate { node: NodeId },
     /// There are more candidates than a layout can have.
     #[error("{candidates} nodes: a cluster has at most {MEMBERS_MAX}")]
-    TooManyNodes {
-        /// How many there are.
-        candidates: usize,
-    },
-    /// Nobody can own anything.
+    TooManyNodes { candidates: usize },
+    /// All candidates have capacity 0.
     #[error("none of {candidates} nodes has a capacity above 0: give one to a node that stays")]
-    NoCapacity {
-        /// How many nodes there are.
-        candidates: usize,
-    },
+    NoCapacity { candidates: usize },
 }
 
-/// Refuses what has no solution.
+/// Rejects an input that has no solution.
 pub fn check(key_request: &KeyRequest<'_>) -> Result<(), ClaimError> {
     let (partitions, depth) = (key_request.partitions, key_request.depth);
     if !(1..=PARTITIONS_MAX).contains(&partitions) {

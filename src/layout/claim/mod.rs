@@ -4,11 +4,11 @@
 //!
 //! 1. distinct owners in each partition, in as many zones as there are;
 //! 2. balance: each node has its share by capacity, rounded up or down;
-//! 3. the fewest moves from the current layout: first of all owners, then of those of smaller buckets;
-//! 4. an even spread: what a failed node had is served by many others.
+//! 3. the fewest moves from the current layout: first for the largest n, then for buckets with a smaller n;
+//! 4. an even spread: the load of a failed node goes to many others.
 //!
-//! The first three are exact, by a minimum-cost flow; the fourth is improved by exchanges that cost no move.
-//! The same demand gives the same layout on every machine.
+//! The first three are exact, by a minimum-cost flow; the fourth is improved by swaps that cost no move.
+//! The same input gives the same layout on every machine.
 
 mod balance;
 mod fill;

@@ -16,7 +16,7 @@ pub struct OwnerSets<'a> {
     depth: usize,
 }
 
-/// A place to be filled, beside the other owners of its partition.
+/// A place to be filled, with the other owners of its partition.
 struct Gap<'a, I> {
     sets: &'a OwnerSets<'a>,
     others: I,
@@ -40,7 +40,7 @@ impl<'a> OwnerSets<'a> {
         self.roster.len()
     }
 
-    /// The current layout without what the rules forbid: each partition keeps as many owners as it may.
+    /// The current layout without the owners that the rules forbid: each partition keeps as many as it may.
     pub fn kept(&self, partitions: usize) -> Places {
         let all = (0..partitions).flat_map(|partition| {
             let mut owners = Vec::with_capacity(self.depth);
@@ -72,7 +72,7 @@ impl<'a> OwnerSets<'a> {
         self.former.kept(partition, self.depth, places.owner(place)) == 0
     }
 
-    /// A former owner that a partition has lost, if it still owns others.
+    /// A former owner that a partition has lost, if that node still owns other partitions.
     pub fn lost(&self, places: &Places, partition: usize) -> Option<usize> {
         let is_lost = |node: &usize| !places.owners(partition).contains(node);
         self.former.owners(partition, self.depth).find(is_lost)
@@ -112,7 +112,7 @@ impl Rules for OwnerSets<'_> {
             }
         };
         if self.moves(partition, owner, self.nobody()) > moves_max {
-            // Only those that get back what they had add fewer.
+            // Only former owners of the partition add fewer moves.
             self.former.owners(partition, self.depth).for_each(add);
         } else {
             open.iter().for_each(|node| add(*node));
@@ -137,7 +137,7 @@ impl<I: Iterator<Item = usize> + Clone> Gap<'_, I> {
         self.in_zone(self.others.clone(), zone) < most
     }
 
-    /// How many of the other owners are needed where they are, because their zones must have so many.
+    /// How many of the other owners are needed to meet the minimum of their zones.
     fn in_bound_places(&self) -> usize {
         let is_needed = |(before, node): &(usize, usize)| {
             let zone = self.sets.roster.zones[*node];

@@ -1,4 +1,4 @@
-//! Who has which place, found by partition and by node.
+//! The owner of each place, indexed by partition and by node.
 
 /// A table of partitions with the same number of places each. A place is known by its number:
 /// partition × width + position.
@@ -7,12 +7,12 @@ pub struct Places {
     owners: Vec<usize>,
     /// The places of each node, in no order.
     held: Vec<Vec<usize>>,
-    /// Where in the list of its owner each place stands.
+    /// The index of each place in its owner's list.
     positions: Vec<usize>,
 }
 
 impl Places {
-    /// The table with these owners, partition by partition; `nodes` is how many numbers of nodes there are.
+    /// The table with these owners, partition by partition; node numbers are below `nodes`.
     pub fn new(width: usize, nodes: usize, owners: Vec<usize>) -> Self {
         let mut held = vec![Vec::new(); nodes];
         let mut positions = Vec::with_capacity(owners.len());
@@ -48,17 +48,14 @@ impl Places {
         &self.held[node]
     }
 
-    /// The owner of a place.
     pub fn owner(&self, place: usize) -> usize {
         self.owners[place]
     }
 
-    /// The partition of a place.
     pub fn partition(&self, place: usize) -> usize {
         place / self.width
     }
 
-    /// The owners of a partition.
     pub fn owners(&self, partition: usize) -> &[usize] {
         &self.owners[partition * self.width..][..self.width]
     }

@@ -1,9 +1,9 @@
 //! The order of the owners. A bucket with n = k takes the first k of them, so each prefix of the lists has to
 //! be balanced as well, and to reach as many zones as it can.
 //!
-//! From the whole depth downwards, each partition puts one of its owners last, and the others go on. Their
-//! shares are known, so this is the same flow problem again, with one choice in each partition. It has an
-//! answer within the rounding of the shares where the nodes are well mixed; otherwise the nearest is taken.
+//! From the full depth downwards, each partition puts one of its owners last, and repeats with the rest. Their shares
+//! are known, so this is the same flow problem again, with one choice in each partition. It has a solution within the
+//! rounding of the shares if the nodes are well mixed; otherwise the nearest is taken.
 
 use super::balance::{Balance, Rules};
 use super::places::Places;
@@ -61,7 +61,7 @@ fn shorten(rest: &mut [Vec<usize>], roster: &Roster, former: &Former, depth: usi
 }
 
 impl Prefixes<'_> {
-    /// A first choice: nobody who was in the prefix, if possible, and then who has most to spare.
+    /// A first choice of the last owner: if possible a node outside the former prefix, then the largest surplus.
     fn choose(&mut self, rest: &mut [Vec<usize>], shares: &[Bounds]) {
         let mut surplus: Vec<_> = shares.iter().map(|share| -(share.most as i64)).collect();
         rest.iter().flatten().for_each(|owner| surplus[*owner] += 1);
@@ -76,7 +76,7 @@ impl Prefixes<'_> {
         }
     }
 
-    /// Whether the others are still spread over zones as their shares ask. Some owner always can be last: all
+    /// Whether the other owners still meet the shares of their zones. Some owner can always be last: all owners
     /// together have one place more than the shares of the zones.
     fn may_be_last(&self, owners: &[usize], owner: usize) -> bool {
         let zone_of = |owner: &usize| self.roster.zones[*owner];

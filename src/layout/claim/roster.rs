@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::key_request::{Candidate, KeyRequest};
 use crate::node::NodeId;
 
-/// The candidates with a capacity, by id, so that their order in the demand does not matter.
+/// The candidates with a capacity, by id, so that their order in the input does not matter.
 pub struct Roster {
     /// Their ids, in ascending order.
     pub nodes: Vec<NodeId>,
@@ -13,7 +13,6 @@ pub struct Roster {
     pub capacities: Vec<u32>,
     /// The zone of each, as a number from zero.
     pub zones: Vec<usize>,
-    /// How many zones there are.
     pub zone_count: usize,
 }
 
@@ -34,7 +33,6 @@ impl Roster {
         }
     }
 
-    /// How many nodes there are.
     pub fn len(&self) -> usize {
         self.nodes.len()
     }
@@ -44,7 +42,7 @@ impl Roster {
 pub struct Former(Vec<Vec<Option<usize>>>);
 
 impl Former {
-    /// Nodes that are gone keep their position in the lists, so that prefixes stay what they were.
+    /// Nodes outside the roster keep their position in the lists, so that prefixes do not change.
     pub fn new(key_request: &KeyRequest<'_>, roster: &Roster) -> Self {
         let number = |node: &NodeId| roster.nodes.binary_search(node).ok();
         let numbers = |list: &Vec<NodeId>| list.iter().map(number).collect();

@@ -1,9 +1,9 @@
 //! The ideal share of each node, rounded both ways: places in proportion to capacity, as far as distinct
 //! nodes and zones allow.
 //!
-//! A node has at most one place in a partition. What it could own beyond that goes to the others by
-//! capacity. The same holds for a zone where there are zones enough for each owner to be in its own; where
-//! there are fewer, every zone has at least one place in each partition, even if its nodes are small.
+//! A node has at most one place in a partition. Any share beyond that goes to the other nodes by capacity. The same
+//! holds for a zone if there are enough zones for each owner to be in its own; with fewer zones, every zone has at
+//! least one place in each partition, even if its nodes are small.
 //!
 //! If every partition were cut up among all nodes by these shares, all limits would be kept. By the
 //! integrality of flows there is then a layout of whole places in which every number below is one of its two
@@ -62,7 +62,7 @@ fn bounds(places: u128, of: u128) -> Bounds {
 }
 
 impl Rate {
-    /// The rate at which nodes have so many places together, none of them more than one in a partition.
+    /// The rate at which the nodes have `places` in total, with at most one per node and partition.
     fn new(mut capacities: Vec<u32>, places: usize, partitions: usize) -> Self {
         capacities.sort_unstable_by(|one, other| other.cmp(one));
         let partitions = partitions as u128;
@@ -91,8 +91,8 @@ impl Rate {
     }
 }
 
-/// The rate of each zone. All have the same, but for those that get exactly one place in each partition,
-/// because the common rate would give them more than they may have, or less than they must.
+/// The rate of each zone. Zones have a common rate, unless it would put a zone over its maximum or under its minimum:
+/// such a zone gets exactly one place in each partition.
 fn zone_rates(roster: &Roster, partitions: usize, depth: usize) -> Vec<Rate> {
     let scarce = roster.zone_count < depth;
     let mut single = vec![false; roster.zone_count];

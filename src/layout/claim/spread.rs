@@ -1,35 +1,34 @@
-//! Spreads the load of a failed node. Those that share partitions with it take it over, so each two nodes
-//! should share as many as any others, in relation to their sizes.
+//! Spreads the load of a failed node. The nodes that share partitions with it take over its load, so every pair of
+//! nodes should share equally many partitions, relative to their sizes.
 //!
-//! To find the best layout would take too long: this exchanges places in pairs while that helps. It only
-//! touches places that get another owner anyway. No exchange adds a move, or changes how many places a node
-//! has.
+//! Finding the optimum would take too long, so this swaps pairs of places while that helps. It only touches places that
+//! get another owner anyway. No swap adds a move, or changes how many places a node has.
 
 use super::fill::random;
 use super::owner_sets::OwnerSets;
 use super::places::Places;
 
-/// The most exchanges that are tried, in all and for each place: half a second of work.
+/// The most swaps that are tried, in total and for each place: half a second of work.
 const TRIALS_MAX: usize = 1 << 21;
 const ROUNDS_MAX: usize = 32;
 
 /// The weight of a node with one place; others weigh less in proportion.
 const WEIGHT: usize = 1 << 20;
 
-/// A layout whose places are being exchanged.
+/// A layout whose places are being swapped.
 struct Spread<'a> {
     places: &'a mut Places,
     sets: &'a OwnerSets<'a>,
     meetings: Meetings,
 }
 
-/// How many partitions each two nodes share.
+/// How many partitions each pair of nodes shares.
 struct Meetings {
     counts: Vec<u32>,
     weights: Vec<u64>,
 }
 
-/// Exchanges places for a more even spread.
+/// Swaps places for a more even spread.
 pub fn spread(places: &mut Places, sets: &OwnerSets<'_>) {
     let mut new: Vec<_> = (0..places.len())
         .filter(|place| sets.is_new(places, *place))
@@ -52,8 +51,8 @@ pub fn spread(places: &mut Places, sets: &OwnerSets<'_>) {
 }
 
 impl Spread<'_> {
-    /// A place to exchange with: another new one, or one that the former owner of this one has kept, which
-    /// then gives that away instead.
+    /// A place to swap with: another moved place, or one that this place's former owner has kept and then gives away
+    /// instead.
     fn partner(&self, new: &[usize], place: usize, chance: usize) -> usize {
         let (kind, chance) = (chance % 2, chance / 2);
         let lost = self.sets.lost(self.places, self.places.partition(place));
@@ -64,7 +63,7 @@ impl Spread<'_> {
         from[chance % from.len()]
     }
 
-    /// Exchanges the owners of two places, if that is allowed and better.
+    /// Swaps the owners of two places, if that is allowed and better.
     fn exchange(&mut self, one: usize, other: usize) -> bool {
         if !self.may_exchange(one, other) {
             return false;
@@ -120,7 +119,7 @@ impl Meetings {
         others.map(|other| self.change(node, other, 1)).sum()
     }
 
-    /// Takes back [`Meetings::meet`]; returns how much better the spread gets.
+    /// Undoes [`Meetings::meet`]; returns how much better the spread gets.
     fn part(&mut self, node: usize, others: impl Iterator<Item = usize>) -> u64 {
         others.map(|other| self.change(node, other, -1)).sum()
     }

@@ -1,4 +1,4 @@
-//! The number of one attempt to agree.
+//! Paxos ballots.
 
 use std::fmt;
 
@@ -6,21 +6,19 @@ use serde::{Deserialize, Serialize};
 
 use crate::node::NodeId;
 
-/// The number of one proposal: newer ones have a higher round, and the id of the proposer decides among
-/// those of one round.
+/// The number of one proposal, ordered by round and then by the proposer's id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Ballot {
-    /// Grows with each attempt. It comes first, since it decides first.
+    /// Grows with each attempt. It is the first field, so it dominates the order.
     pub round: u64,
-    /// The node that proposes.
     pub proposer: NodeId,
 }
 
 impl Ballot {
-    /// The first round in which all voters take part, as do all later ones.
+    /// The first unanimous round; all later rounds are unanimous too.
     pub const FIRST_ROUND_OF_ALL: u64 = 1 << 63;
 
-    /// Whether all voters have to agree, and not only a majority.
+    /// Whether the round is unanimous: all voters have to agree, not only a majority.
     pub fn is_of_all(self) -> bool {
         self.round >= Self::FIRST_ROUND_OF_ALL
     }

@@ -1,4 +1,4 @@
-//! The agreement of the stores of one epoch on the next one: of all proposed values, one is chosen.
+//! Paxos among the members of one epoch, to choose the next layout.
 //!
 //! This is the single-decree algorithm of Leslie Lamport's "Paxos Made Simple" (2001), section 2. A value is
 //! chosen once a majority of the voters has accepted it at one ballot. Each proposer first asks a majority
@@ -17,23 +17,23 @@
 //! A voter syncs its vote before it replies, and takes one request at a time: the next one gets the vote that
 //! [`Unsaved::saved`] returned.
 //!
-//! A store that has lost its disk may have lost a vote. So it takes no part where a majority decides. Where too many
-//! votes are lost for a majority, the proposer goes on with rounds of a higher order, in which *all* voters have to
-//! agree, and those that have lost a vote may:
+//! A store that has lost its disk may have lost a vote, so it takes no part in majority rounds. If too many votes are
+//! lost for a majority, the proposer continues with higher, *unanimous* rounds, in which all voters have to agree,
+//! including those that have lost a vote:
 //!
-//! - Each voter that promises such a round accepts nothing of a majority any more. So what a majority has not chosen
-//!   by then is never chosen.
-//! - What it has chosen is known to one that has accepted it, or all of these have lost their disks. Then only its
-//!   proposer may still hear of it. This is a voter as well, and does not follow the value once it has promised a round
-//!   of all ([`Vote::is_past`]).
+//! - A voter that promises a unanimous round accepts nothing in a majority round any more. So a value that no majority
+//!   has chosen by then is never chosen in a majority round.
+//! - A chosen value is known to a voter that has accepted it, unless all such voters have lost their disks. Then only
+//!   its proposer may still learn of it. The proposer is a voter too, and does not follow the value once it has
+//!   promised a unanimous round ([`Vote::is_past`]).
 //!
-//! A value can leave voters out that are lost for good: it begins a lineage ([`Value`] tells it from an ordinary one). All
-//! others have to agree. What they accept then is not in force, as an ordinary value would be: that begins when its
-//! proposer follows it, and this must not have promised a newer ballot ([`Vote::is_preempted`]). So no ordinary proposal
-//! adopts such a value, and one that has failed never takes effect behind the back of its operator.
+//! A value can force-remove voters: it begins a lineage ([`Value`] distinguishes it from an ordinary value). All other
+//! voters have to agree. Unlike an ordinary value, it takes effect only when its proposer follows it, and the proposer
+//! must not have promised a newer ballot ([`Vote::is_preempted`]). So no ordinary proposal adopts such a value, and a
+//! failed one never takes effect without its operator's knowledge.
 //!
-//! It promises that no two nodes follow different values. It leaves to others who may vote, and how the
-//! nodes that did not propose hear of the value.
+//! This module guarantees that no two nodes follow different values. The caller decides which nodes may vote, and how
+//! the other nodes learn the value.
 
 mod ballot;
 mod proposal;

@@ -11,23 +11,22 @@ pub trait Value: Clone {
     /// Whether its proposer has to propose another value instead, which a voter has accepted.
     fn must_adopt(&self, accepted: &Self) -> bool;
 
-    /// Whether a voter that accepts it forgets another value that it has accepted.
+    /// Whether a voter that accepts this value discards `accepted`, which it has accepted earlier.
     fn replaces(&self, accepted: &Self) -> bool;
 }
 
-/// The stores that agree.
+/// The acceptors of one Paxos instance.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Voters {
-    /// All of them.
     pub nodes: Vec<NodeId>,
-    /// The nodes that an operator has declared lost: they never vote again.
+    /// The force-removed nodes: they never vote again.
     pub lost: BTreeSet<NodeId>,
     /// Whether all have to agree from the first round on.
     pub are_all_asked: bool,
 }
 
 impl Voters {
-    /// Stores of which a majority decides.
+    /// Voters of which a majority decides.
     pub fn majority(nodes: Vec<NodeId>, lost: BTreeSet<NodeId>) -> Self {
         let are_all_asked = false;
         Self {
@@ -37,7 +36,7 @@ impl Voters {
         }
     }
 
-    /// Stores that all have to agree.
+    /// Voters that must be unanimous.
     pub fn all(nodes: Vec<NodeId>) -> Self {
         Self {
             nodes,
@@ -60,7 +59,7 @@ impl Voters {
 pub struct Proposal<V> {
     ballot: Ballot,
     own: V,
-    /// What a voter had accepted at the newest ballot: that value replaces the proposer's own.
+    /// The value accepted at the newest ballot, which replaces the proposer's own.
     adopted: Option<Accepted<V>>,
     stage: Stage,
     voters: Voters,
@@ -92,10 +91,10 @@ pub enum ProposalStep<V> {
     Send(Request<V>, Vec<NodeId>),
     /// Wait for the next reply.
     Wait,
-    /// The end: this value is chosen, for good. It may be that of another proposer.
+    /// This value is chosen, permanently. It may be the value of another proposer.
     Chosen(V),
-    /// This attempt has failed: another proposer has a newer ballot, or all voters have to take part. The proposer waits
-    /// for a random time, so that two don't outpace each other for ever, and begins again with this round.
+    /// This attempt has failed: another proposer has a newer ballot, or a unanimous round is needed. The proposer waits
+    /// for a random time, so that two proposers don't preempt each other for ever, and retries with this round.
     Preempted {
         /// Newer than all rounds that the voters have promised.
         round: u64,

@@ -13,36 +13,34 @@ pub(super) struct Tally {
     replies: BTreeMap<NodeId, Reply>,
 }
 
-/// What a voter has replied.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Reply {
     Awaited,
     Agreed,
     Refused(Refused),
     Silent,
-    /// The voter is lost for good, and is not asked.
+    /// The voter was force-removed, and is not asked.
     Lost,
 }
 
-/// What the replies decide.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
     /// A majority is still possible.
     Open,
     /// A majority has agreed.
     Agreed,
-    /// A majority is available, and too many of it have promised a newer ballot.
+    /// A majority is available, but too many voters have promised a newer ballot.
     Preempted,
-    /// No majority will ever be available: so many votes are lost.
+    /// Too many votes are lost for any majority.
     Purged,
     /// Too few voters are available.
     Missing(VotersMissing),
 }
 
-/// The error of an agreement for which too few voters are available.
+/// Too few voters are available for Paxos.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{available} of {members} members can vote, and {required} have to{}: start the others, or name all that are lost for good with `cluster commit --without`",
+    "{available} of {members} members can vote, and {required} have to{}: start the others, or force-remove all permanently lost members with `cluster commit --without`",
     causes(silent, rejected)
 )]
 pub struct VotersMissing {
@@ -59,7 +57,7 @@ pub struct VotersMissing {
 }
 
 impl Tally {
-    /// No replies yet. A majority has to agree, and where all are asked every voter that is not lost.
+    /// An empty tally. It needs a majority, or in a unanimous round every voter that is not force-removed.
     pub(super) fn of(voters: &Voters, ballot: Ballot) -> Self {
         let majority = voters.nodes.len() / 2 + 1;
         let replies: BTreeMap<_, _> = voters
@@ -85,7 +83,7 @@ impl Tally {
         awaited.map(|(voter, _)| *voter).collect()
     }
 
-    /// Records a reply, unless the voter has agreed: what comes after that answers a duplicate.
+    /// Records a reply, unless the voter has agreed: any later reply is to a duplicate request.
     pub(super) fn record(&mut self, voter: NodeId, reply: Reply) {
         if let Some(known) = self.replies.get_mut(&voter)
             && *known != Reply::Agreed
@@ -146,7 +144,7 @@ impl Tally {
 
 fn causes(silent: &[NodeId], rejected: &[(NodeId, String)]) -> String {
     let silent: Vec<String> = silent.iter().map(NodeId::to_string).collect();
-    let silent = (!silent.is_empty()).then(|| format!("; no reply of {}", silent.join(", ")));
+    let silent = (!silent.is_empty()).then(|| format!("; no reply from {}", silent.join(", ")));
     let rejected = rejected.iter();
     let rejected = rejected.map(|(voter, cause)| format!("; {voter} can't vote: {cause}"));
     silent.into_iter().chain(rejected).collect()

@@ -4,13 +4,13 @@ use serde::{Deserialize, Serialize};
 
 use super::{Ballot, Value};
 
-/// The vote of one store on one epoch. A voter that forgets it could help to choose a second value. So a
-/// store that may have lost it takes part in rounds of all voters only, and one that has dropped it because the
-/// epoch is in force refuses as [`Refused::Rejected`].
+/// The vote of one store on one epoch. A voter that loses its vote could help to choose a second value. So a store that
+/// may have lost its vote takes part only in unanimous rounds, and a store that has dropped its vote because the epoch
+/// is in force refuses as [`Refused::Rejected`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Vote<V> {
     promised: Option<Ballot>,
-    /// None of them replaces another one.
+    /// None of these values replaces another.
     accepted: Vec<Accepted<V>>,
 }
 
@@ -24,25 +24,25 @@ pub struct Accepted<V> {
 /// The promise to accept nothing at an older ballot.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Promise<V> {
-    /// The ballot that asked for it.
+    /// The promised ballot.
     pub ballot: Ballot,
-    /// What the voter has accepted: of values that replace each other, the last.
+    /// The voter's accepted values: of values that replace each other, the last.
     pub accepted: Vec<Accepted<V>>,
 }
 
-/// The reason of a voter that neither promises nor accepts.
+/// Why a voter neither promises nor accepts.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
 pub enum Refused {
-    /// It has promised another proposer to do so.
+    /// The voter has promised another proposal.
     #[error("promised to ballot {promised}")]
     Preempted {
-        /// The newest ballot that has its promise.
+        /// The newest ballot that it has promised.
         promised: Ballot,
     },
-    /// It may have lost a vote, and takes part only where all do.
-    #[error("its store is new, and may have lost a vote")]
+    /// The voter may have lost a vote, and takes part only in unanimous rounds.
+    #[error("its store is rebuilding, and may have lost a vote")]
     VoteLost,
-    /// It may not vote now. The caller of [`Vote`] decides that, before it asks for the vote.
+    /// The voter may not vote now. The caller of [`Vote`] decides that, before it asks for the vote.
     #[error("{cause}")]
     Rejected {
         /// The reason, for the operator.
@@ -73,8 +73,8 @@ impl<V: Value> Vote<V> {
         self.promised > Some(ballot)
     }
 
-    /// Whether all voters were asked again since a majority was: what that majority has chosen may be forgotten, and
-    /// its proposer must not follow it any more.
+    /// Whether this voter has promised a unanimous round since the majority round `ballot`: the value chosen at
+    /// `ballot` may be lost, and its proposer must not follow it any more.
     pub fn is_past(&self, ballot: Ballot) -> bool {
         let promised = self.promised;
         !ballot.is_of_all() && promised.is_some_and(Ballot::is_of_all)
@@ -82,8 +82,8 @@ impl<V: Value> Vote<V> {
 
     /// Promises to accept nothing older than `ballot`.
     ///
-    /// No ballot is promised twice. So of two proposals with one ballot, as a node makes them that was
-    /// restarted in between, one at most gets a majority, and no node needs to save its rounds.
+    /// No ballot is promised twice. A restarted node may reuse a ballot, but at most one of the two proposals gets a
+    /// majority, so no node needs to save its rounds.
     pub fn promise(&self, ballot: Ballot) -> Result<Unsaved<V, Promise<V>>, Refused> {
         match self.promised {
             Some(promised) if promised >= ballot => Err(Refused::Preempted { promised }),
@@ -131,8 +131,8 @@ impl<V, R> Unsaved<V, R> {
         &self.vote
     }
 
-    /// Returns the vote for the next request, and the reply. Call this once the vote is *synced*: a voter
-    /// that replies and then forgets breaks the agreement. If saving fails, drop this and send no reply.
+    /// Returns the vote for the next request, and the reply. Call this once the vote is *synced*: a voter that replies
+    /// and then loses its vote breaks Paxos. If saving fails, drop this and send no reply.
     pub fn saved(self) -> (Vote<V>, R) {
         (self.vote, self.reply)
     }

@@ -1,4 +1,4 @@
-//! Changes of the layout whose new owners die, and the commands of `docs/MEMBERS.md` that restore service.
+//! Changes of the layout whose new owners die, and the commands of `docs/OPERATIONS.md` that restore service.
 
 use cartwheel::layout::Phase;
 use cartwheel::membership::MemberState;
@@ -39,7 +39,7 @@ pub fn onto_a_node_that_is_down(seed: u64) -> Simulation {
             .err()
             .ok_or("it was committed")?;
         assert!(
-            refusal.to_string().contains("node-4 is to get partitions"),
+            refusal.to_string().contains("node-4 would gain partitions"),
             "{refusal}"
         );
         client.force_layout().await?;

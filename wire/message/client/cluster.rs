@@ -24,7 +24,7 @@ pub struct LayoutStage {
     pub change: StagedChange,
 }
 
-/// A change that counts from the next layout on.
+/// A change that takes effect with the next layout.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum StagedChange {
     /// A node gets another share of the data, whatever its configuration says.
@@ -39,16 +39,16 @@ pub enum StagedChange {
     Replace {
         old: NodeId,
         new: NodeId,
-        /// Whether the member never comes back: the writes that it alone has are given up.
+        /// Whether the member is force-removed: the writes that only it has are lost.
         is_lost: bool,
     },
-    /// A lost member is removed, although it has the last copy of some keys.
+    /// A lost member is force-removed, although it has the last copy of some keys.
     RemoveWithData { node: NodeId },
     /// All changes since the last layout are dropped, except for removed members.
     Clear,
 }
 
-/// Requests the last changes of the layout, the oldest first.
+/// Requests the recent layout changes, the oldest first.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LayoutHistory {}
 
@@ -57,13 +57,13 @@ pub struct LayoutHistory {}
 pub struct ClusterDescription {
     /// The layout that the node follows.
     pub view: View,
-    /// The slices that move in the open change.
+    /// The slices that the current rebalance transfers.
     pub moving: u32,
-    /// The nodes that the phase of the open change waits for.
+    /// The nodes that the current phase waits for.
     pub waits_for: Vec<NodeId>,
-    /// The nodes that are no members of the newest epoch, and may have records that they have not handed on.
+    /// Decommissioned nodes that may still have records to drain.
     pub draining: Vec<NodeId>,
-    /// Every node that it has heard of, by id.
+    /// Every node that the replying node knows, by id.
     pub members: Vec<ClusterMember>,
 }
 
@@ -71,85 +71,81 @@ pub struct ClusterDescription {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterMember {
     pub node: NodeId,
-    /// What operators have decided.
+    /// The state that operators have given it.
     pub state: MemberState,
     /// Its address for clients; empty if it has never started.
     pub client: String,
     /// Its address for nodes.
     pub bridge: String,
-    /// Its zone by the layout; of a node that is no member, the one with which it would join.
+    /// Its zone in the layout; for a non-member, the zone with which it would join.
     pub zone: String,
-    /// Its share of the data relative to the other members, likewise.
+    /// Its share of the data relative to the other members; for a non-member, the share with which it would join.
     pub capacity: u32,
     /// Another zone that the member gets with the next commit.
     pub staged_zone: Option<String>,
     /// Another capacity that the member gets with the next commit.
     pub staged_capacity: Option<u32>,
-    /// Whether it was heard of lately.
+    /// Whether it has a recent heartbeat.
     pub is_up: bool,
     /// The layout that it follows.
     pub view: View,
-    /// The newest epoch whose new slices it has copied.
+    /// The newest epoch whose transfers it has completed.
     pub copied: u64,
-    /// Whether it owns data, or may have some that it has not handed on. A node without may be stopped for good.
+    /// Whether it owns data, or may have records to drain. If false, the node may be stopped permanently.
     pub has_data: bool,
 }
 
-/// Requests what the next layout would change.
+/// Requests the plan of the next layout.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LayoutPlan {
     /// True to describe a layout that [`LayoutCommit`] refuses unless it is forced.
     pub force: bool,
 }
 
-/// Cancels the open change of the layout: the owners before it keep the data, and what was staged is dropped.
+/// Cancels the current layout change: the old owners keep the data, and staged changes are dropped.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LayoutCancel {}
 
-/// Starts the next layout. Its members agree on one, which the reply describes.
+/// Starts a layout change. The members choose one layout by Paxos, which the reply describes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LayoutCommit {
-    /// Members that are lost for good, if no majority is left without them: the others go on alone.
+    /// Members to force-remove, if no majority is left without them: the others begin a new lineage.
     pub without: Vec<NodeId>,
     /// True to give partitions to nodes that are down, that peers can't connect to, or that lack the disk space.
     pub force: bool,
 }
 
-/// What a layout changes.
+/// The effects of a layout change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlannedLayout {
     pub epoch: u64,
     /// The partitions, each of which has n owners.
     pub partitions: u32,
-    /// The largest n of all buckets.
+    /// The largest replication factor of all buckets.
     pub n: u8,
-    /// The owners that take over a partition, each counted once a partition.
+    /// The partition replicas that get a new owner.
     pub moved: u32,
-    /// The partitions in which all owners of some bucket are lost for good, and its keys there with them.
+    /// The partitions in which all owners of some bucket are force-removed, so that its keys there are lost.
     pub lost: u32,
     /// The partitions that each node owns, by id.
     pub shares: Vec<MemberShare>,
     /// The bytes of one copy of a partition, estimated from the store of the replying node. `None` if it owns no
     /// partition or can't read them, and in the reply to a commit.
     pub partition_bytes: Option<u64>,
-    /// What the members can't provide.
     pub warnings: Vec<PlanWarning>,
 }
 
 /// A weakness of a planned layout.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PlanWarning {
-    /// Nodes have zones, but fewer than a key has owners.
-    FewZones {
-        /// The number of zones.
-        zones: u32,
-    },
-    /// A node gets over a tenth more than its capacity asks for, since owners are in different nodes and zones.
+    /// Nodes have zones, but there are fewer zones than n.
+    FewZones { zones: u32 },
+    /// A node gets over 10% more than its share by capacity, since owners must be distinct nodes in distinct zones.
     Unbalanced {
         node: NodeId,
         /// The partitions that it will own.
         partitions: u32,
-        /// Those that its capacity asks for.
+        /// Its share of partitions by capacity.
         fair: u32,
     },
 }
@@ -158,11 +154,11 @@ pub enum PlanWarning {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberShare {
     pub node: NodeId,
-    /// Those that it owns now.
+    /// Partitions that it owns now.
     pub before: u32,
-    /// Those that it will own.
+    /// Partitions that it will own.
     pub after: u32,
-    /// Those that it has to copy.
+    /// Partitions that are transferred to it.
     pub gained: u32,
     /// Its disk; `None` if it has none or did not reply, in a forced plan, and in the reply to a commit.
     pub disk: Option<DiskUsage>,

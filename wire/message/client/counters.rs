@@ -1,4 +1,4 @@
-//! What a node has counted.
+//! The counters of a node.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,13 +11,11 @@ use crate::store::DiskUsage;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Counters {}
 
-/// What a node has counted since its start, and its hints and peers.
+/// The counters of a node since its start, and its hints and peers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CountersDescription {
     pub node: NodeId,
-    /// The counters of its coordinators.
     pub coordinators: CoordinatorCounters,
-    /// The counters of its replicas.
     pub replicas: ReplicaCounters,
     /// The contents of its store; `None` until the scrub has read all of it once.
     pub scrubbed: Option<ScrubCounters>,
@@ -27,9 +25,8 @@ pub struct CountersDescription {
     pub lists: OutcomeCounters,
     /// Restarts by the name of the actor.
     pub restarts: Vec<(String, u64)>,
-    /// Rounds of gossip.
     pub gossip_rounds: u64,
-    /// One entry for each owner that has missed writes, or got some since the start.
+    /// One entry for each owner with pending hints, or with deliveries since the start.
     pub hints: Vec<HintsForOwner>,
     /// One entry per peer.
     pub peers: Vec<PeerStatus>,

@@ -8,7 +8,7 @@ use crate::message::extensible::extensible;
 use crate::quorum::QuorumKind;
 use crate::version::{Attributes, Issued, RequestId};
 
-/// Quorum numbers that override those of the bucket for one request; zero keeps the bucket's.
+/// Consistency levels that override the bucket's for one request; zero keeps the bucket's value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(remote = "Self")]
 pub struct QuorumOptions {
@@ -26,8 +26,8 @@ pub struct QuorumOptions {
     pub explain: bool,
     /// True if only owners count, and no fallbacks.
     pub strict: bool,
-    /// True if a read that no owner replies to may say "not found", with an empty context. Otherwise it fails with
-    /// [`RequestError::NoOwnerReplied`].
+    /// True if a read that no owner replies to may return "not found", with an empty context. Otherwise the read fails
+    /// with [`RequestError::NoOwnerReplied`].
     #[serde(default)]
     pub notfound_ok: bool,
 }
@@ -82,7 +82,7 @@ pub struct Got {
     pub values: Vec<Sibling>,
     /// Context for the next write of the key.
     pub context: Bytes,
-    /// Account of the request, if requested.
+    /// The coordinator's trace, if requested.
     pub explain: Option<Box<Explain>>,
     /// True if no owner has replied: the values are only those written while the owners were down.
     #[serde(default)]
@@ -115,7 +115,7 @@ pub struct Put {
 pub struct PutDone {
     /// Covers the replaced values and the new one.
     pub context: Bytes,
-    /// Account of the request, if requested.
+    /// The coordinator's trace, if requested.
     pub explain: Option<Box<Explain>>,
 }
 
@@ -142,7 +142,7 @@ pub struct Delete {
 pub struct Deleted {
     /// Covers the deleted values.
     pub context: Bytes,
-    /// Account of the request, if requested.
+    /// The coordinator's trace, if requested.
     pub explain: Option<Box<Explain>>,
 }
 

@@ -71,7 +71,7 @@ impl RequestError {
             | Self::TooManySiblings { .. } => kind == Put::KIND,
             Self::BadCursor(_) => kind == List::KIND,
             Self::BucketExists { .. } | Self::BadBucket { .. } => kind == BucketCreate::KIND,
-            // They end a connection, an item of a batch, or a request of a node or an extension.
+            // These errors end a connection, an item of a batch, or a request of a node or an extension.
             Self::BadFrame { .. }
             | Self::AnswerTooLarge { .. }
             | Self::DuplicateNode { .. }

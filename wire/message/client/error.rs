@@ -73,11 +73,7 @@ pub enum RequestError {
     AttributesTooLarge { len: u64, limit: u64 },
     /// The batch has too many items.
     #[error("a batch of {items} items is over the limit of {limit}")]
-    BatchTooLong {
-        /// Number of items.
-        items: u64,
-        limit: u64,
-    },
+    BatchTooLong { items: u64, limit: u64 },
     /// The reply would not fit a frame: the batch requests too much.
     #[error("a reply of {len} bytes is over the limit of {limit}: request fewer items at once")]
     AnswerTooLarge {
@@ -87,15 +83,11 @@ pub enum RequestError {
     },
     /// The request needs a call to another node that is over the limit of a message between nodes.
     #[error("a call of {len} bytes to another node is over the limit of {limit}")]
-    CallTooLarge {
-        /// Length of the call.
-        len: u64,
-        limit: u64,
-    },
-    /// A quorum number over the number of the key's owners.
+    CallTooLarge { len: u64, limit: u64 },
+    /// A consistency level over the number of the key's owners.
     #[error("{name} = {wanted} is outside 1 to {n}")]
     BadQuorum {
-        /// Name of the number.
+        /// Name of the option, such as `r`.
         name: String,
         wanted: u8,
         /// The number of owners.
@@ -132,7 +124,6 @@ pub enum RequestError {
         .values.len()
     )]
     RecordTooLarge {
-        /// Number of siblings.
         siblings: u64,
         bytes: u64,
         /// The limit of a reply.
@@ -151,27 +142,27 @@ pub enum RequestError {
     /// All connections are in use: a new one was refused, or an idle one was closed for another.
     #[error("all {limit} client connections of the node are in use: try another node")]
     TooManyConnections { limit: u64 },
-    /// The coordinator's disk is full, or those of so many owners that the put can't get its quorum.
+    /// The disk is full on the coordinator, or on so many owners that the put can't get its quorum.
     #[error(
         "the disk of {node} is full: {free_bytes} bytes are free, and puts stop below {reserve_bytes}"
     )]
     DiskFull {
         /// A node whose disk is full.
         node: NodeId,
-        /// Its free space; of another node than the coordinator, when that last passed a watermark.
+        /// Its free space. For a node other than the coordinator, as of the last watermark that it passed.
         free_bytes: u64,
         reserve_bytes: u64,
     },
     /// The clock is too far off for this node to stamp last-writer-wins versions, or to forward a write.
     #[error("this node's clock is {offset_ms} ms off, over the limit of {limit_ms}")]
     ClockOff { offset_ms: u64, limit_ms: u64 },
-    /// The stamp of a write is too far from the time of the cluster: the attempt was held up, or the client's estimate is
+    /// The stamp of a write is too far from the cluster time: the attempt was delayed, or the client's estimate is
     /// wrong. A client that still waits stamps the write again.
     #[error("the write is stamped {offset_ms} ms from the time of the cluster: stamp it again")]
     WrongStamp {
-        /// The stamp less the time of the cluster.
+        /// The stamp minus the cluster time.
         offset_ms: i64,
-        /// The time of the cluster, in milliseconds since 1970.
+        /// The cluster time, in milliseconds since 1970.
         time_ms: u64,
     },
     /// The node does not serve yet, or no longer.
@@ -188,15 +179,15 @@ pub enum RequestError {
         /// Address for nodes that the refused process gives.
         refused: String,
     },
-    /// An operator has declared the sender lost, and the members have gone on without it.
+    /// An operator has force-removed the sender from the cluster.
     #[error(
-        "{node} was declared lost, and {by} has gone on without it: it keeps its data, and never serves again; start a new node with a new id and an empty directory"
+        "{node} was force-removed, as {by} reports: it keeps its data, but never serves again; start a new node with a new id and an empty directory"
     )]
     ForceRemoved {
         node: NodeId,
-        /// The member that says so.
+        /// The member that refuses the sender.
         by: NodeId,
-        /// The ids of its lineage: a node that has gone on without others itself, and follows another one, stays.
+        /// The ids of that member's lineage. A sender whose own lineage has forked separately keeps running.
         lineage: Vec<u64>,
     },
     /// A node has another value of a setting that must be the same on every node.
@@ -240,9 +231,9 @@ pub enum RequestError {
         "a stored value has a later stamp: send the write again with the context of this error"
     )]
     Outranked {
-        /// The context with which the write wins over all that its quorum had.
+        /// The context with which the write wins over every version that its quorum had.
         context: Bytes,
-        /// The time of the cluster, in milliseconds since 1970; zero if the node does not know it.
+        /// The cluster time, in milliseconds since 1970; zero if the node does not know it.
         time_ms: u64,
     },
     /// The deadline passed first.
@@ -284,7 +275,7 @@ pub enum RequestError {
     /// The shard or handler with the request was restarted.
     #[error("{node} restarted the shard that held the request")]
     Restarted { node: NodeId },
-    /// An extension failed over the request, or restarted before its reply.
+    /// An extension failed while handling the request, or restarted before its reply.
     #[error("extension {extension} of {node} failed before its reply, and restarts")]
     CallLost { node: NodeId, extension: String },
     /// An error of a newer node, whose details this version can't decode.

@@ -17,7 +17,7 @@ pub enum ErrorKind {
     OutcomeUnknown,
     /// The request would fail again: change it.
     FixRequest,
-    /// Resolve the conflict with what exists, such as siblings.
+    /// Resolve the conflict with existing state, such as siblings.
     Conflict,
     /// The cluster refuses this sender or this command.
     NotAllowed,
@@ -74,7 +74,7 @@ impl RequestError {
     pub fn is_worth_a_retry(&self) -> bool {
         match self.kind() {
             ErrorKind::Retry | ErrorKind::RetryElsewhere => true,
-            // The first needs a new stamp, and the extension of another node would fail over the same request.
+            // `WrongStamp` needs a new stamp, and the extension would fail on the same request on any node.
             ErrorKind::OutcomeUnknown => {
                 !matches!(self, Self::Outranked { .. } | Self::CallLost { .. })
             }

@@ -1,14 +1,13 @@
-//! Explain: the coordinator's account of one request.
+//! Explain: the coordinator's trace of one request.
 
 use serde::{Deserialize, Serialize};
 
 use crate::node::NodeId;
 use crate::version::Dot;
 
-/// The account of one request.
+/// The trace of one request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Explain {
-    /// The node that coordinated.
     pub coordinator: NodeId,
     /// The node that received the request, if it was another.
     pub forwarded_by: Option<NodeId>,
@@ -31,7 +30,6 @@ pub struct ExplainEvent {
     pub step: ExplainStep,
 }
 
-/// Kinds of events.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ExplainStep {
     /// The coordinator sent a request to the replica.

@@ -16,7 +16,7 @@ pub struct FoundingDescription {
     pub cluster: String,
     /// The number of partitions.
     pub partitions: u32,
-    /// The founding members, as the node's configuration has them: some may have left.
+    /// The founding members, as the node's configuration has them: some may be decommissioned.
     pub members: Vec<MemberDescription>,
     /// The digest of the secret.
     pub secret: SecretDigest,

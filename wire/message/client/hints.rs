@@ -14,7 +14,7 @@ pub struct HintsDescription {
     pub node: NodeId,
     /// Milliseconds since the hints were counted; `None` until the first count after a start.
     pub counted_ms: Option<u64>,
-    /// One entry for each owner that has missed writes, or got some since the start.
+    /// One entry for each owner with pending hints, or with deliveries since the start.
     pub owners: Vec<HintsForOwner>,
 }
 
@@ -34,6 +34,6 @@ pub struct HintsForOwner {
     pub per_second: u64,
     /// Milliseconds until all are delivered at this rate; `None` if none is.
     pub eta_ms: Option<u64>,
-    /// Slices that wait for anti-entropy, since their hints would have exceeded the bound.
+    /// Slices that wait for anti-entropy, since their hints would have exceeded the quota.
     pub dirty_slices: u64,
 }

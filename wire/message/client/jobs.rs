@@ -72,7 +72,7 @@ pub enum JobChange {
     /// No further step begins.
     Pause,
     Resume,
-    /// Limits the job to so many bytes per second on each node.
+    /// Limits the job to this many bytes per second on each node.
     Throttle(NonZeroU64),
     /// Removes the limit. The scrub returns to its configured rate.
     Unthrottle,

@@ -1,4 +1,4 @@
-//! The comparisons of a node with the other owners of its keys.
+//! The state of a node's anti-entropy.
 
 use std::collections::BTreeSet;
 
@@ -14,54 +14,54 @@ pub struct Repair {}
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RepairNow {}
 
-/// The comparisons of a node.
+/// The state of a node's anti-entropy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RepairDescription {
     pub node: NodeId,
     /// Whether the job `repair` is paused.
     pub is_paused: bool,
-    /// Whether the store is new and has no mark yet. Until then a slice may be missing again when another owner connects.
+    /// Whether the store is rebuilding. Until that ends, a slice may be missing again when another owner connects.
     pub is_rebuilding: bool,
-    /// Slices that a new store is still merging from the other owners: reads of them are refused.
+    /// Slices that a rebuilding store is still merging from the other owners: reads of them are refused.
     pub missing_slices: u64,
     /// One entry for each other member.
     pub peers: Vec<PeerRepair>,
     /// One entry for each slice that the node owns.
     pub slices: Vec<SliceProof>,
-    /// The partitions in which the scrub has met damaged files. Their slices have no proof.
+    /// The partitions in which the scrub has found damaged files. Their slices have no proof.
     pub unreadable: Vec<u16>,
 }
 
-/// What the comparisons of one owner have proven of a slice.
+/// How recently anti-entropy has proven a slice complete on one owner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SliceProof {
     pub partition: u16,
-    /// The n of its buckets.
+    /// The replication factor of its buckets.
     pub n: u8,
-    /// The number of its owners: fewer than n in a small cluster, more while it moves.
+    /// The number of its owners: fewer than n in a small cluster, more during a rebalance.
     pub owners: u8,
-    /// The node has everything that any other owner had so many milliseconds ago. `None` if that was not proven since
-    /// the node's start, or since the layout has changed.
+    /// The node has every record that any other owner had this many milliseconds ago. `None` if that was not proven
+    /// since the node's start, or since the last layout change.
     pub complete_ms: Option<u64>,
 }
 
-/// The comparisons with one peer.
+/// The exchanges with one peer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PeerRepair {
     pub peer: NodeId,
-    /// Milliseconds since the start of the last one that was complete: the node has everything that the
-    /// peer had then. `None` if there was none since the node's start.
+    /// Milliseconds since the start of the last complete exchange: the node has every record that the peer had then.
+    /// `None` if there was none since the node's start.
     pub complete_ms: Option<u64>,
     /// Records received since the node's start.
     pub received: u64,
-    /// Own records that were read for a comparison since the node's start.
+    /// Local records read for exchanges since the node's start.
     pub compared: u64,
-    /// Why the last one was not complete.
+    /// Why the last exchange was not complete.
     pub error: Option<String>,
 }
 
 impl RepairDescription {
-    /// Takes back the proofs of partitions that can't be read: their trees still count the damaged records.
+    /// Revokes the proofs of unreadable partitions: their trees still count the damaged records.
     #[must_use]
     pub fn with_unreadable(mut self, partitions: &BTreeSet<u16>) -> Self {
         for slice in &mut self.slices {

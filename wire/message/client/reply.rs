@@ -8,11 +8,8 @@ use crate::message::{DecodeError, Message, decode, encode};
 /// The reply to a request for one key. Its receiver decides on the encoding.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ClientReply {
-    /// Reply to a get.
     Got(Got),
-    /// Reply to a put.
     Put(PutDone),
-    /// Reply to a delete.
     Deleted(Deleted),
     /// An encoded reply, from another node or from a handler outside the hot path.
     Encoded(Bytes),

@@ -34,7 +34,7 @@ pub struct StatusDescription {
     pub uptime_ms: u64,
     /// Restarts of all actors since the start.
     pub restarts: u64,
-    /// The copy of what a new or restored store lacks; `None` if it replies to all reads.
+    /// The progress of a rebuild; `None` if the store serves all reads.
     pub rebuild: Option<RebuildStatus>,
     /// One entry per shard.
     pub shards: Vec<ShardStatus>,
@@ -59,7 +59,7 @@ pub struct ClockStatus {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShardStatus {
     pub shard: u16,
-    /// Milliseconds since its coordinator reported these figures: a shard that is blocked reports none.
+    /// Milliseconds since its coordinator reported these stats: a blocked shard reports none.
     pub reported_ms: u64,
     /// Requests in flight.
     pub operations: u64,
@@ -75,7 +75,7 @@ pub struct ShardStatus {
     pub corrupt: u64,
     /// Hints recorded since the start: writes that an owner has missed.
     pub hinted: u64,
-    /// Records delivered since the start; one may stand for many missed writes of its key.
+    /// Records delivered by hinted handoff since the start; one may stand for many missed writes of its key.
     pub handed_off: u64,
 }
 
@@ -135,7 +135,6 @@ pub struct Ring {}
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RingDescription {
     pub epoch: u64,
-    /// The number of partitions.
     pub partitions: u32,
     /// The members, by id.
     pub members: Vec<MemberDescription>,
@@ -150,7 +149,7 @@ pub struct MemberDescription {
     pub client: String,
     /// Its address for nodes.
     pub bridge: String,
-    /// Its zone by the layout, by which quorums count; empty if it has none there.
+    /// Its zone in the layout, which quorums by zone use; empty if it has none.
     pub zone: String,
 }
 
@@ -171,7 +170,7 @@ pub struct Located {
     pub owners: Vec<MemberDescription>,
 }
 
-/// A store that refuses reads of some slices until it has copied them from other owners.
+/// A rebuilding store: it refuses reads of a slice until it has copied the slice from other owners.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RebuildStatus {
     pub missing_slices: u64,

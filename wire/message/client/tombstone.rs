@@ -1,4 +1,4 @@
-//! Why an owner still has the record of a deleted key.
+//! Why tombstone GC has not purged a tombstone yet.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -17,7 +17,7 @@ pub struct Tombstone {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TombstoneDescription {
     pub node: NodeId,
-    /// What has to happen next; empty if the node has no tombstone of the key, or is no owner.
+    /// The conditions still open; empty if the node has no tombstone of the key, or is not an owner.
     pub waits_for: Vec<TombstoneWait>,
 }
 
@@ -32,15 +32,15 @@ pub enum TombstoneWait {
         /// The owner's counter for the origin of the dot; 0 if it has reported none.
         counter: u64,
     },
-    /// Attempts of writes may be in flight.
+    /// The maximum write age has not passed: attempts of writes may be in flight.
     GracePeriod {
-        /// Milliseconds until the node goes on. A tombstone that is newer than this wait needs the next one, too.
+        /// Milliseconds until this wait ends. A tombstone written after the wait began needs the next wait too.
         left_ms: u64,
     },
-    /// A node holds records of the slice in place of an owner.
+    /// A node holds records of the slice as a fallback.
     Fallback { node: NodeId },
-    /// The next complete comparison with a peer.
+    /// The next complete anti-entropy exchange with a peer.
     Exchange { peer: NodeId },
-    /// Nothing needs it: the scrub removes it when it comes to the key.
+    /// The tombstone is at or below the GC watermark: the scrub purges it when it reaches the key.
     Scrub,
 }

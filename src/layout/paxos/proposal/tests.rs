@@ -124,7 +124,7 @@ fn too_few_voters_are_an_error_that_names_the_others() {
     assert_eq!(missing.silent, [NodeId(2)]);
     assert_eq!(
         missing.to_string(),
-        "1 of 3 members can vote, and 2 have to; no reply of node-2; node-3 can't vote: its store is new: start the others, or name all that are lost for good with `cluster commit --without`"
+        "1 of 3 members can vote, and 2 have to; no reply from node-2; node-3 can't vote: its store is new: start the others, or force-remove all permanently lost members with `cluster commit --without`"
     );
 }
 
