@@ -171,8 +171,8 @@ fn has_forgotten_id(history: &History, key: &BucketKey, records: &[Found]) -> bo
 /// Whether an owner lacks a dot, or the mark of a retry, whose coordinator was lost before its hints were
 /// written; or has forgotten what it had not synced in a buffered bucket.
 fn is_excused(history: &History, key: &BucketKey, records: &[Found]) -> bool {
-    let mut purged = history.purged.iter();
-    if purged.any(|one| one.key == *key && one.until.is_none()) {
+    let mut forgotten = history.forgotten.iter();
+    if forgotten.any(|one| one.key == *key && one.until.is_none()) {
         return true;
     }
     if has_forgotten_id(history, key, records) {

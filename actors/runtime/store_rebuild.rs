@@ -72,7 +72,7 @@ impl StoreRebuild {
 
     /// The store's age for the next exchange. The store state must be saved before a peer learns this age.
     pub fn next_age(&self) -> Option<StoreAge> {
-        self.completeness.lock().store_state.compare()
+        self.completeness.lock().store_state.begin_exchange()
     }
 
     /// Whether the store is known to have lost writes.

@@ -160,7 +160,9 @@ impl ReplicaActor {
                 .machine
                 .update_hints(now, &self.parts.hint_quota.read()),
         }
-        self.parts.gc_watermark.update(self.machine.floor_mut());
+        self.parts
+            .gc_watermark
+            .update(self.machine.gc_watermark_mut());
     }
 
     /// Handles a completion during the replica's startup.

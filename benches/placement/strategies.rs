@@ -2,7 +2,7 @@
 
 use std::iter;
 
-use cartwheel::layout::claim::{Candidate, ClaimError, KeyRequest, claim};
+use cartwheel::layout::claim::{Candidate, ClaimError, ClaimRequest, claim};
 use cartwheel::node::NodeId;
 
 use crate::random::Random;
@@ -74,7 +74,7 @@ pub fn layout(
         zone: String::new(),
     };
     let candidates: Vec<_> = (0..nodes).map(candidate).collect();
-    claim(&KeyRequest {
+    claim(&ClaimRequest {
         partitions,
         depth: OWNERS,
         candidates: &candidates,

@@ -100,10 +100,10 @@ pub const METRICS: [Metric; 25] = [
         samples: |node| one(node.replicas.purged),
     },
     Metric {
-        name: "settled_records",
+        name: "pruned_records",
         help: "Live records whose version vector was pruned of old origins that every owner had processed.",
         kind: MetricType::Counter,
-        samples: |node| one(node.replicas.settled),
+        samples: |node| one(node.replicas.pruned),
     },
     Metric {
         name: "records",
@@ -124,7 +124,7 @@ pub const METRICS: [Metric; 25] = [
         samples: |node| scrubbed(node, |pass| pass.tombstones),
     },
     Metric {
-        name: "ghosts",
+        name: "dedup_ids",
         help: "Dedup ids (superseded write ids, kept to detect late retries), as of the last scrub.",
         kind: MetricType::Gauge,
         samples: |node| scrubbed(node, |pass| pass.dedup_ids),

@@ -16,7 +16,7 @@ use cartwheel::bucket::Bucket;
 use cartwheel::quorum::QuorumKind;
 use cartwheel::version::ConflictRule;
 
-use crate::history::{BucketKey, DroppedIds, History, Knowledge, Purged};
+use crate::history::{BucketKey, DroppedIds, Forgotten, History, Knowledge};
 
 /// What is promised of one key.
 pub(super) struct Promise<'a> {
@@ -26,20 +26,20 @@ pub(super) struct Promise<'a> {
     /// Whether a read writes back what owners lack.
     repairs_reads: bool,
     dropped_ids: Option<&'a DroppedIds>,
-    purged: Vec<&'a Purged>,
+    forgotten: Vec<&'a Forgotten>,
 }
 
 impl<'a> Promise<'a> {
     /// What a history knows of a key's bucket, and of what was forgotten of the key.
     pub(super) fn of(history: &'a History, key: &BucketKey) -> Option<Self> {
         let policy = history.buckets.get(&*key.bucket)?;
-        let purged = history.purged.iter();
+        let forgotten = history.forgotten.iter();
         Some(Self {
             policy,
             has_fallbacks: history.has_fallbacks(policy),
             repairs_reads: !history.without_read_repair,
             dropped_ids: history.dropped_ids.get(key),
-            purged: purged.filter(|one| one.key == *key).collect(),
+            forgotten: forgotten.filter(|one| one.key == *key).collect(),
         })
     }
 
@@ -101,21 +101,26 @@ impl<'a> Promise<'a> {
         (asked, ended): (Duration, Duration),
     ) -> bool {
         let meets =
-            |one: &&&Purged| one.from <= ended && one.until.is_none_or(|until| asked <= until);
+            |one: &&&Forgotten| one.from <= ended && one.until.is_none_or(|until| asked <= until);
         self.owners(what, value, meets) >= usize::from(self.meet().max(1))
     }
 
     /// Whether it may be gone for good.
     pub(super) fn is_purged(&self, what: Knowledge, value: &str) -> bool {
-        let open = |one: &&&Purged| one.until.is_none();
+        let open = |one: &&&Forgotten| one.until.is_none();
         self.owners(what, value, open) >= self.w()
     }
 
     /// How many owners have forgotten it.
-    fn owners(&self, what: Knowledge, value: &str, when: impl Fn(&&&'a Purged) -> bool) -> usize {
-        let purged = self.purged.iter();
-        let purged = purged.filter(|one| one.what == what && one.value == value);
-        let owners: BTreeSet<u64> = purged.filter(when).map(|one| one.owner).collect();
+    fn owners(
+        &self,
+        what: Knowledge,
+        value: &str,
+        when: impl Fn(&&&'a Forgotten) -> bool,
+    ) -> usize {
+        let forgotten = self.forgotten.iter();
+        let forgotten = forgotten.filter(|one| one.what == what && one.value == value);
+        let owners: BTreeSet<u64> = forgotten.filter(when).map(|one| one.owner).collect();
         owners.len()
     }
 }

@@ -179,7 +179,7 @@ impl Auditor {
         if let Ok(counters) = client.unrecorded().counters().await {
             let purged = counters.replicas.purged;
             self.count("a deleted key that was forgotten", purged);
-            let settled = counters.replicas.settled;
+            let settled = counters.replicas.pruned;
             self.count("a record that lost old counters", settled);
         }
         match self.status_at_rest(client).await {

@@ -8,7 +8,7 @@ use cartwheel::version::{Dot, Record};
 
 use super::{FaultInjector, disk};
 use crate::disk::is_whole;
-use crate::history::{BucketKey, Knowledge, Purged};
+use crate::history::{BucketKey, Forgotten, Knowledge};
 
 /// What an owner knows of a key.
 struct Known {
@@ -30,14 +30,14 @@ impl FaultInjector {
         self.note_versions(now);
         let before = self.all_known(node);
         lose(self);
-        let mut purged = Vec::new();
+        let mut forgotten = Vec::new();
         for (key, before) in before {
             let after = self.known(node, &key);
             let history = self.history.borrow();
             for (value, dots) in history.buffered.get(&key).into_iter().flatten() {
                 for what in [Knowledge::Value, Knowledge::Replacement] {
                     if before.knows(what, dots) && !after.knows(what, dots) {
-                        purged.push(Purged {
+                        forgotten.push(Forgotten {
                             key: key.clone(),
                             value: value.clone(),
                             owner: node,
@@ -50,10 +50,10 @@ impl FaultInjector {
             }
         }
         let mut history = self.history.borrow_mut();
-        if !purged.is_empty() {
+        if !forgotten.is_empty() {
             history.happened("an owner that forgot what it had not synced");
         }
-        history.purged.extend(purged);
+        history.forgotten.extend(forgotten);
     }
 
     /// Notes what owners know again.
@@ -61,7 +61,7 @@ impl FaultInjector {
         let mut known: BTreeMap<(u64, BucketKey), Known> = BTreeMap::new();
         let mut again = Vec::new();
         let history = self.history.borrow();
-        for (at, one) in history.purged.iter().enumerate() {
+        for (at, one) in history.forgotten.iter().enumerate() {
             if one.until.is_some() {
                 continue;
             }
@@ -73,10 +73,10 @@ impl FaultInjector {
             again.extend(dots.filter(|dots| known.knows(one.what, dots)).map(|_| at));
         }
         drop(history);
-        let purged = &mut self.history.borrow_mut().purged;
+        let forgotten = &mut self.history.borrow_mut().forgotten;
         again
             .into_iter()
-            .for_each(|at| purged[at].until = Some(now));
+            .for_each(|at| forgotten[at].until = Some(now));
     }
 
     fn all_known(&self, node: u64) -> BTreeMap<BucketKey, Known> {

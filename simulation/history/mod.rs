@@ -4,11 +4,11 @@ mod bucket_key;
 mod context_digest;
 mod damage;
 mod dropped_ids;
+mod forgotten;
 mod json;
 mod names;
 mod operation;
 mod page;
-mod purged;
 mod read;
 mod write;
 
@@ -26,11 +26,11 @@ pub use bucket_key::{BucketKey, DEFAULT};
 pub use context_digest::ContextDigest;
 pub use damage::Damage;
 pub use dropped_ids::DroppedIds;
+pub use forgotten::{Forgotten, Knowledge};
 pub use json::json_lines;
 pub(crate) use names::{NAME, name_of};
 pub use operation::{Asked, Ended};
 pub use page::{Excerpt, Page};
-pub use purged::{Knowledge, Purged};
 pub use read::Read;
 pub use write::{Outcome, Write};
 
@@ -66,7 +66,7 @@ pub struct History {
     /// The times in which owners lacked what they had acknowledged.
     pub damages: Vec<Damage>,
     /// What owners of buffered buckets have forgotten when they lost power.
-    pub purged: Vec<Purged>,
+    pub forgotten: Vec<Forgotten>,
     /// By key, the request ids that its owners have dropped from what their records remember.
     pub dropped_ids: BTreeMap<BucketKey, DroppedIds>,
     /// Every dot that was seen anywhere, with the key and value that it names.

@@ -64,7 +64,7 @@ impl Ring {
         list.force_remove(lost.iter().copied());
         self.check_lost(lost, down, &list)?;
         self.check_is_newest(&list)?;
-        self.check_settled()?;
+        self.check_stable()?;
         // Members that were removed before don't vote either.
         let members = self.layout.members().iter().map(|member| member.node);
         let lost: Vec<NodeId> = members.filter(|node| list.is_lost(*node)).collect();

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::warnings::warnings;
-use crate::layout::claim::{Candidate, ClaimError, KeyRequest, claim};
+use crate::layout::claim::{Candidate, ClaimError, ClaimRequest, claim};
 use crate::layout::{Epoch, LayoutMember, Lineage, Phase, View};
 use crate::membership::{Member as ListedMember, MemberList};
 use crate::message::client::{MemberShare, PlannedLayout, RequestError};
@@ -55,7 +55,7 @@ impl From<PlanError> for RequestError {
 impl Ring {
     /// The next epoch, with the active members of the list.
     pub fn plan(&self, list: &MemberList) -> Result<Epoch, PlanError> {
-        self.check_settled()?;
+        self.check_stable()?;
         let n = self.largest_n();
         self.check_members(self.active(list).count())
             .map_err(|members| PlanError::TooFewMembers { members, n })?;
@@ -70,7 +70,7 @@ impl Ring {
         }
     }
 
-    pub(super) fn check_settled(&self) -> Result<(), PlanError> {
+    pub(super) fn check_stable(&self) -> Result<(), PlanError> {
         let View { epoch, phase } = self.layout.view();
         match phase {
             Phase::Stable => Ok(()),
@@ -96,7 +96,7 @@ impl Ring {
             number,
             after: epoch.revision(),
             lineage,
-            owners: claim(&KeyRequest {
+            owners: claim(&ClaimRequest {
                 partitions: epoch.owners.len(),
                 depth: usize::from(self.largest_n()).min(members.len()),
                 candidates: &candidates,
@@ -118,7 +118,7 @@ impl Ring {
         match (own.revision() == next.after, epoch == next_epoch) {
             // A bucket may be created at any time.
             (true, true) => Ok(()),
-            (true, false) => self.check_settled(),
+            (true, false) => self.check_stable(),
             (false, _) => {
                 let next = next_epoch;
                 Err(PlanError::NotNext { epoch, next })

@@ -30,7 +30,7 @@ mod probes;
 mod silence;
 mod state;
 
-pub use cartwheel_wire::failure::*;
+pub use cartwheel_wire::failure::{Latencies, Latency, PeerState};
 pub use detector::{Away, Class, Detector, DetectorOptions};
 pub use overview::Overview;
 pub use silence::{Look, Silence};

@@ -45,7 +45,7 @@ pub struct Clocks {
     /// The changes that are written and not synced.
     written: ClockChange,
     /// GC watermark per slice: every owner has processed these dots, and no fallback holds one.
-    floor: Arc<SliceClocks>,
+    gc_watermark: Arc<SliceClocks>,
 }
 
 /// The part of a clock that belongs to one slice.
@@ -110,14 +110,14 @@ impl Clocks {
     }
 
     /// The GC watermark: tombstones and dedup ids at or below it can be purged.
-    pub fn floor_mut(&mut self) -> &mut Arc<SliceClocks> {
-        &mut self.floor
+    pub fn gc_watermark_mut(&mut self) -> &mut Arc<SliceClocks> {
+        &mut self.gc_watermark
     }
 
     /// Whether a dot is at or below the GC watermark of a slice.
-    pub fn is_at_floor(&self, slice: SliceId, dot: Dot) -> bool {
-        let floor = self.floor.get(&slice);
-        floor.is_some_and(|floor| floor.covers(dot))
+    pub fn is_at_watermark(&self, slice: SliceId, dot: Dot) -> bool {
+        let gc_watermark = self.gc_watermark.get(&slice);
+        gc_watermark.is_some_and(|gc_watermark| gc_watermark.covers(dot))
     }
 
     /// Whether a dot was processed in a slice.

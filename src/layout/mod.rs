@@ -24,7 +24,7 @@ use crate::message::{DecodeError, Kind, decode, encode};
 use crate::node::NodeId;
 use crate::quorum::{Places, Zones};
 
-pub use cartwheel_wire::layout::*;
+pub use cartwheel_wire::layout::{EpochRecord, MemberEvent, Phase, UnknownPhase, View};
 pub use epoch::{Epoch, FormerMember, LayoutMember, Revision};
 pub use lineage::Lineage;
 pub use metadata::Metadata;

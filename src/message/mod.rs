@@ -16,7 +16,10 @@ use self::client::ClusterDescription;
 use crate::layout::paxos::{Ballot, Promise, Refused};
 use crate::layout::{Epoch, LayoutState};
 
-pub use cartwheel_wire::message::*;
+pub use cartwheel_wire::message::{
+    Access, DecodeError, Kind, Message, Path, Sender, TABLE, TableEntry, client, decode, encode,
+    encode_as, frame, hello, messagepack,
+};
 
 macro_rules! bind_for_nodes {
     (clients $clients:tt nodes { $($number:literal $message:ty => $reply:ty: $sender:ident $path:ident $access:ident;)* }) => {

@@ -4,7 +4,7 @@ mod places;
 mod tracker;
 mod zones;
 
-pub use cartwheel_wire::quorum::*;
+pub use cartwheel_wire::quorum::{NoQuorumKind, Quorum, QuorumKind, majority};
 pub use places::{PLACES_MAX, Places};
 pub use tracker::{Progress, Tally, Tracker};
 pub use zones::{Majority, Zones};

@@ -108,8 +108,8 @@ impl<A: Clone> Replica<A> {
     }
 
     /// The GC watermark of each slice. The caller updates it before each burst.
-    pub fn floor_mut(&mut self) -> &mut Arc<SliceClocks> {
-        self.pipeline.clocks.floor_mut()
+    pub fn gc_watermark_mut(&mut self) -> &mut Arc<SliceClocks> {
+        self.pipeline.clocks.gc_watermark_mut()
     }
 
     /// Removes dirty slices that their owner has repaired since. [`Self::flush`] has to follow.
@@ -134,7 +134,7 @@ impl<A: Clone> Replica<A> {
         ReplicaCounters {
             hints: counters.hints.saturating_sub(refused),
             hints_refused: counters.hints_refused + refused,
-            settled: counters.settled + self.policy.pruning.settled,
+            pruned: counters.pruned + self.policy.pruning.pruned,
             ..counters
         }
     }

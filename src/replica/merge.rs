@@ -33,18 +33,19 @@ impl<'a> Processed<'a> {
     }
 
     /// Whether a dot is at or below the slice's GC watermark: every owner has processed it.
-    pub(super) fn is_at_floor(&self, slice: SliceId, dot: Dot) -> bool {
+    pub(super) fn is_at_watermark(&self, slice: SliceId, dot: Dot) -> bool {
         self.0
-            .is_some_and(|(clocks, _)| clocks.is_at_floor(slice, dot))
+            .is_some_and(|(clocks, _)| clocks.is_at_watermark(slice, dot))
     }
 
     /// Whether every attempt of the write with this dot has ended and is known here. The GC watermark proves this,
     /// unless this store has lost a record since.
     pub(super) fn has_ended(&self, dot: Dot) -> bool {
-        let is_at_floor = self
+        let is_at_watermark = self
             .0
-            .is_some_and(|(clocks, slice)| clocks.is_at_floor(slice, dot));
-        is_at_floor && self.covers(dot) || failpoints::is_planted(PlantedBug::DropDedupIdsAtOnce)
+            .is_some_and(|(clocks, slice)| clocks.is_at_watermark(slice, dot));
+        is_at_watermark && self.covers(dot)
+            || failpoints::is_planted(PlantedBug::DropDedupIdsAtOnce)
     }
 
     /// Whether a counter was pruned from a record: its dot was processed, and the record does not name its origin.

@@ -98,7 +98,7 @@ pub(super) struct Policy {
     mint: Mint,
     finished: FinishedRequests,
     /// Keys that were found corrupt and not written since: each has cost one origin.
-    purged: BTreeSet<StoredKey>,
+    corrupt_keys: BTreeSet<StoredKey>,
     pub(super) pruning: Pruning,
     /// Bytes of records that this burst has sent in replies.
     read_bytes: usize,
@@ -115,7 +115,7 @@ impl Policy {
             secret,
             mint: Mint::new(entropy, shard),
             finished: FinishedRequests::seeded(entropy.next_u64()),
-            purged: BTreeSet::new(),
+            corrupt_keys: BTreeSet::new(),
             pruning: Pruning::default(),
             read_bytes: 0,
             disk: None,
@@ -138,7 +138,7 @@ impl Policy {
 
     /// Notes that a key was written: if it is found corrupt again, that costs another origin.
     pub(super) fn written(&mut self, key: &StoredKey) {
-        self.purged.remove(key);
+        self.corrupt_keys.remove(key);
     }
 
     /// Decides on a command for its record.
@@ -194,13 +194,13 @@ impl Policy {
         entropy: &mut dyn Entropy,
     ) -> bool {
         let claims = failpoints::is_planted(PlantedBug::ClaimForgottenDots);
-        if !matches!(found, Found::Corrupt) || claims || self.purged.contains(key) {
+        if !matches!(found, Found::Corrupt) || claims || self.corrupt_keys.contains(key) {
             return false;
         }
-        if self.purged.len() >= CORRUPT_KEYS_MAX {
-            self.purged.clear();
+        if self.corrupt_keys.len() >= CORRUPT_KEYS_MAX {
+            self.corrupt_keys.clear();
         }
-        self.purged.insert(key.clone());
+        self.corrupt_keys.insert(key.clone());
         self.renew_origin(entropy);
         true
     }
@@ -302,9 +302,9 @@ impl Policy {
                 });
             }
             if ours.is_owner() {
-                let is_at_floor = |slice, dot| ours.is_at_floor(slice, dot);
+                let is_at_watermark = |slice, dot| ours.is_at_watermark(slice, dot);
                 self.pruning
-                    .settle(&command.key, local, record, is_at_floor);
+                    .settle(&command.key, local, record, is_at_watermark);
             }
         };
         let merged = merge::merge(command.rule, local, incoming, &ours, theirs, settle);
@@ -394,11 +394,11 @@ impl Policy {
         if !ours.is_owner() {
             return;
         }
-        let is_at_floor = |slice, dot| ours.is_at_floor(slice, dot);
+        let is_at_watermark = |slice, dot| ours.is_at_watermark(slice, dot);
         let record = &mut written.record;
         let settled = self
             .pruning
-            .settle(&command.key, before, record, is_at_floor);
+            .settle(&command.key, before, record, is_at_watermark);
         written.context.history.forget(&settled);
     }
 

@@ -20,7 +20,7 @@ pub(super) struct Pruning {
     /// The number of keys refused because `keys` was full.
     refused: usize,
     /// The number of records that were pruned.
-    pub(super) settled: u64,
+    pub(super) pruned: u64,
 }
 
 /// The last counter of each origin.
@@ -36,31 +36,31 @@ struct Counters {
 
 impl Pruning {
     /// Prunes counters from a record that has many, and returns the pruned counters. `before` is the record before the
-    /// change. `is_at_floor` tells whether a dot is at or below the slice's GC watermark.
+    /// change. `is_at_watermark` tells whether a dot is at or below the slice's GC watermark.
     pub(super) fn settle(
         &mut self,
         key: &StoredKey,
         before: Option<&Bytes>,
         after: &mut Record,
-        is_at_floor: impl Fn(SliceId, Dot) -> bool,
+        is_at_watermark: impl Fn(SliceId, Dot) -> bool,
     ) -> Last {
         if after.history().len() <= COUNTERS_KEPT_MAX {
             return Last::new();
         }
-        if !self.keys.contains_key(key) && !self.add(key, before, &is_at_floor) {
+        if !self.keys.contains_key(key) && !self.add(key, before, &is_at_watermark) {
             return Last::new();
         }
-        let is_at_floor = |dot| is_at_floor(key.slice(), dot);
+        let is_at_watermark = |dot| is_at_watermark(key.slice(), dot);
         let settles_all = failpoints::is_planted(PlantedBug::SettleAboveTheFloor);
-        let is_ready = |seen: &History| settles_all || seen.is_within(is_at_floor);
+        let is_ready = |seen: &History| settles_all || seen.is_within(is_at_watermark);
         if !self.keys.get(key).is_some_and(|key| is_ready(&key.seen)) {
             return Last::new();
         }
-        let settled = self.keys.remove(key).map(|key| key.replaced);
-        let settled = settled.unwrap_or_default();
-        let has_lost = after.settle(|dot| settled.get(&dot.origin) == Some(&dot.counter));
-        self.settled += u64::from(has_lost);
-        settled
+        let pruned = self.keys.remove(key).map(|key| key.replaced);
+        let pruned = pruned.unwrap_or_default();
+        let has_lost = after.settle(|dot| pruned.get(&dot.origin) == Some(&dot.counter));
+        self.pruned += u64::from(has_lost);
+        pruned
     }
 
     /// Adds a key, unless `keys` is full.
@@ -68,7 +68,7 @@ impl Pruning {
         &mut self,
         key: &StoredKey,
         before: Option<&Bytes>,
-        is_at_floor: impl Fn(SliceId, Dot) -> bool,
+        is_at_watermark: impl Fn(SliceId, Dot) -> bool,
     ) -> bool {
         if self.keys.len() >= PRUNING_KEYS_MAX {
             self.refused += 1;
@@ -76,7 +76,7 @@ impl Pruning {
                 // Evict the keys that are at or below the GC watermark: their next write prunes them without an entry.
                 self.keys.retain(|key, counters| {
                     let seen = &counters.seen;
-                    !seen.is_within(|dot| is_at_floor(key.slice(), dot))
+                    !seen.is_within(|dot| is_at_watermark(key.slice(), dot))
                 });
             }
             return false;

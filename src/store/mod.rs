@@ -27,7 +27,7 @@ use bytes::Bytes;
 use crate::node::ShardId;
 
 pub use batch::{Batch, BatchEntry, Family};
-pub use cartwheel_wire::store::*;
+pub use cartwheel_wire::store::{DiskPressure, DiskUsage, StoreAge};
 pub use dirty_slice::DirtySlice;
 pub use hint_key::{HintKey, hint_recorded, hint_value};
 pub use identity::{Identity, IdentityError, STORE_FORMAT};

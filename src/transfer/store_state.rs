@@ -58,7 +58,7 @@ impl StoreState {
             store,
             start,
             incarnation,
-            comparisons: 0,
+            exchanges: 0,
         });
         self
     }
@@ -75,9 +75,9 @@ impl StoreState {
 
     /// Counts an exchange. Returns the new age for the peer; `None` for an incomplete store, since any copy of that
     /// store knows by itself that it may lack writes.
-    pub fn compare(&mut self) -> Option<StoreAge> {
+    pub fn begin_exchange(&mut self) -> Option<StoreAge> {
         let last = self.starts.last_mut().filter(|_| self.is_complete)?;
-        last.comparisons += 1;
+        last.exchanges += 1;
         Some(*last)
     }
 
@@ -106,7 +106,7 @@ impl StoreState {
         let is_known = match starts.find(|start| start.start == remembered.start) {
             Some(start) => {
                 let is_same = start.incarnation == remembered.incarnation;
-                is_same && start.comparisons >= remembered.comparisons
+                is_same && start.exchanges >= remembered.exchanges
             }
             None => self.starts[0].start > remembered.start,
         };
@@ -117,7 +117,7 @@ impl StoreState {
         self.starts.clear();
         self.add(StoreAge {
             start: remembered.start.max(now.start) + 1,
-            comparisons: 0,
+            exchanges: 0,
             ..now
         });
         self.lose();
@@ -167,14 +167,10 @@ mod tests {
     }
 
     /// A complete store after a start and so many comparisons, and the age that its peers remember.
-    fn grown(
-        store_state: StoreState,
-        incarnation: u64,
-        comparisons: u64,
-    ) -> (StoreState, StoreAge) {
+    fn grown(store_state: StoreState, incarnation: u64, exchanges: u64) -> (StoreState, StoreAge) {
         let mut store_state = started(store_state, incarnation);
         store_state.is_complete = true;
-        (0..comparisons).for_each(|_| _ = store_state.compare());
+        (0..exchanges).for_each(|_| _ = store_state.begin_exchange());
         let age = store_state.age().unwrap();
         (store_state, age)
     }
@@ -199,7 +195,7 @@ mod tests {
             let (mut restored, _) = grown(copy.clone(), 3, 1000);
             assert!(restored.check(remembered), "{remembered:?}");
             assert!(!restored.is_complete && restored.has_lost);
-            assert_eq!(restored.compare(), None);
+            assert_eq!(restored.begin_exchange(), None);
             assert!(!restored.check(same_start), "it is known by then");
         }
     }

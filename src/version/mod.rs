@@ -32,7 +32,9 @@ mod successor;
 mod unseen;
 mod version_vector;
 
-pub use cartwheel_wire::version::*;
+pub use cartwheel_wire::version::{
+    Attributes, ConflictRule, ContextError, Dot, Issued, Origin, RequestId, SecretDigest, Stamp,
+};
 pub use context::{Context, ContextSecret};
 pub use dedup_ids::{DedupIds, EndedWrites};
 pub use digest::Digest;

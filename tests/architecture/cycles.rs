@@ -89,6 +89,10 @@ fn resolve(
         .rev()
         .find(|len| modules.contains_key(&path[..*len]))?;
     let (file, uses) = &modules[&path[..known]];
+    // A re-export of the wire types leaves the package.
+    if path.iter().any(|name| name == "cartwheel_wire") {
+        return None;
+    }
     match path.get(known).and_then(|name| uses.re_exported.get(name)) {
         Some(origin) if depth < 8 => {
             let path = [origin, &path[known + 1..]].concat();

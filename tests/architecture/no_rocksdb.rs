@@ -6,8 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::workspace;
 
 /// The packages of `make test-fast`.
-const WITHOUT_ROCKSDB: [&str; 10] = [
+const WITHOUT_ROCKSDB: [&str; 11] = [
     "cartwheel",
+    "cartwheel-wire",
     "cartwheel-actors",
     "cartwheel-client",
     "cartwheel-memory-store",

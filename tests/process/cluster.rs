@@ -1,16 +1,14 @@
 //! Three nodes, each a process, that can be killed and started again.
 
-use std::fs::{File, OpenOptions};
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use cartwheel_client::Client;
 use tempfile::TempDir;
-use tokio::process::{Child, Command};
+use tokio::process::Command;
 use tokio::time::sleep;
 
-use crate::{command, dev, ports};
+use crate::ports;
 use cartwheel_harness::ProcessCluster;
 
 const NODES: u16 = 3;

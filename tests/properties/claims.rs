@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use cartwheel::layout::claim::{Candidate, KeyRequest, claim};
+use cartwheel::layout::claim::{Candidate, ClaimRequest, claim};
 use cartwheel::node::NodeId;
 use proptest::prelude::*;
 use proptest::sample::Index;
@@ -72,7 +72,7 @@ impl Cluster {
     }
 
     fn claim(&self) -> Lists {
-        claim(&KeyRequest {
+        claim(&ClaimRequest {
             partitions: self.partitions,
             depth: self.depth,
             candidates: &self.candidates,
@@ -270,8 +270,8 @@ proptest! {
         is_first in any::<bool>(),
     ) {
         let current = if is_first { &[] } else { &current[..partitions] };
-        let key_request = KeyRequest { partitions, depth, candidates: &candidates, current };
-        if let Ok(current) = claim(&key_request) {
+        let request = ClaimRequest { partitions, depth, candidates: &candidates, current };
+        if let Ok(current) = claim(&request) {
             let candidates = candidates.into_iter().filter(|one| one.capacity > 0).collect();
             let cluster = Cluster { partitions, depth, candidates, current };
             cluster.check_owners(&cluster.current);

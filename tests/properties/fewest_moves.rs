@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use cartwheel::layout::claim::{Candidate, KeyRequest, claim};
+use cartwheel::layout::claim::{Candidate, ClaimRequest, claim};
 use cartwheel::node::NodeId;
 use proptest::prelude::*;
 
@@ -46,13 +46,13 @@ impl Cluster {
             zone: format!("zone {}", node % self.zones),
         };
         let candidates: Vec<_> = (0..self.nodes).map(candidate).collect();
-        let key_request = KeyRequest {
+        let request = ClaimRequest {
             partitions: self.current.len(),
             depth: self.depth,
             candidates: &candidates,
             current: &self.current,
         };
-        claim(&key_request).expect("nodes with a capacity")
+        claim(&request).expect("nodes with a capacity")
     }
 
     /// All sets of owners that a partition may have, as bits.

@@ -48,14 +48,14 @@ fn merge(world: &mut World, record: &Record) {
 }
 
 /// Raises clock and floor to all that the record has seen.
-fn raise_floor(world: &mut World) -> Arc<SliceClock> {
+fn raise_watermark(world: &mut World) -> Arc<SliceClock> {
     let (slice, mut clock) = (key(b"cart").slice(), SliceClock::default());
     for (origin, counter) in record(world).history().covered() {
         clock.cover(Dot { origin, counter });
     }
     let clock = Arc::new(clock);
     world.join(slice, Arc::clone(&clock));
-    *world.replica.floor_mut() = Arc::new(SliceClocks::from([(slice, Arc::clone(&clock))]));
+    *world.replica.gc_watermark_mut() = Arc::new(SliceClocks::from([(slice, Arc::clone(&clock))]));
     clock
 }
 
@@ -64,7 +64,7 @@ fn only_writes_above_the_floor_leave_ghosts() {
     let mut world = World::new();
     put(&mut world, 1);
     assert_eq!(put(&mut world, 2).dedup_ids.len(), 1);
-    raise_floor(&mut world);
+    raise_watermark(&mut world);
     assert!(put(&mut world, 3).dedup_ids.is_empty());
     assert!(record(&mut world).dedup_ids().is_empty());
     put(&mut world, 4);
@@ -77,8 +77,8 @@ fn each_owner_judges_by_its_own_floor() {
     put(&mut coordinator, 1);
     merge(&mut ahead, &record(&mut coordinator));
     merge(&mut behind, &record(&mut coordinator));
-    raise_floor(&mut coordinator);
-    raise_floor(&mut ahead);
+    raise_watermark(&mut coordinator);
+    raise_watermark(&mut ahead);
     put(&mut coordinator, 2);
     for (mut owner, dedup_ids) in [(ahead, 0), (behind, 1)] {
         merge(&mut owner, &record(&mut coordinator));
@@ -90,13 +90,13 @@ fn each_owner_judges_by_its_own_floor() {
 fn the_scrub_removes_ghosts_unless_the_record_has_changed() {
     let mut world = World::new();
     put(&mut world, 1);
-    let old = raise_floor(&mut world);
+    let old = raise_watermark(&mut world);
     put(&mut world, 2);
     put(&mut world, 3);
     world.execute(&key(b"cart"), Action::Purge(old));
     let before = record(&mut world);
     assert_eq!(before.dedup_ids().len(), 1);
-    let floor = raise_floor(&mut world);
+    let floor = raise_watermark(&mut world);
     world.execute(&key(b"cart"), Action::Purge(floor));
     assert_eq!(record(&mut world), before.without_dedup_ids());
     assert!(
@@ -115,7 +115,7 @@ fn a_key_of_ten_thousand_origins_ends_with_a_short_context() {
     }
     merge(&mut world, &seen);
     assert!(put(&mut world, 1).history.len() > 10_000);
-    raise_floor(&mut world);
+    raise_watermark(&mut world);
     assert!(put(&mut world, 2).history.len() <= COUNTERS_KEPT_MAX);
     assert_eq!(record(&mut world).context().history.len(), 1);
 }

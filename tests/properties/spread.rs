@@ -1,6 +1,6 @@
 //! The load of a failed node falls on those that share partitions with it.
 
-use cartwheel::layout::claim::{Candidate, KeyRequest, claim};
+use cartwheel::layout::claim::{Candidate, ClaimRequest, claim};
 use cartwheel::node::NodeId;
 
 const PARTITIONS: usize = 1024;
@@ -13,13 +13,13 @@ fn layout(nodes: u64, current: &[Vec<NodeId>]) -> Vec<Vec<NodeId>> {
         zone: String::new(),
     };
     let candidates: Vec<_> = (0..nodes).map(candidate).collect();
-    let key_request = KeyRequest {
+    let request = ClaimRequest {
         partitions: PARTITIONS,
         depth: DEPTH,
         candidates: &candidates,
         current,
     };
-    claim(&key_request).expect("nodes with a capacity")
+    claim(&request).expect("nodes with a capacity")
 }
 
 /// The most partitions that two nodes share, against the mean of all pairs.

@@ -97,7 +97,7 @@ fn who_is_done_stays_done_and_a_node_is_no_client() {
 }
 
 /// Two hosts of four workers each, who die again and again.
-fn killed_by_seed() -> Report {
+fn killed_by_seed(seed: u64) -> Report {
     let mix = Mix::empty().weight(FaultKind::KillClient, 1);
     let busy = || {
         let notebook = Notebook::default();
@@ -111,7 +111,7 @@ fn killed_by_seed() -> Report {
             )
         }
     };
-    Simulation::from_seed(10)
+    Simulation::from_seed(seed)
         .client("alice", busy())
         .client("bob", busy())
         .faults(mix.until(secs(4)))
@@ -120,24 +120,31 @@ fn killed_by_seed() -> Report {
 
 #[test]
 fn a_mix_kills_clients_again_and_again_and_the_run_ends() {
-    let report = killed_by_seed();
-    report.assert_clean();
+    // Not every run kills a client at a write that its next life sends again.
+    const RESUMED: &str = "a write that an earlier life had begun";
+    let reports = (10..20).map(killed_by_seed);
+    let mut reports = reports.inspect(|report| _ = report.assert_clean());
+    let report = reports
+        .find(|report| report.history.happened.contains_key(RESUMED))
+        .expect(RESUMED);
     assert!(report.history.faults["kill a client"] > 2);
     let happened = &report.history.happened;
     assert!(happened.contains_key("a client that died in the middle of a write"));
     assert!(happened.contains_key("a client that died in the middle of a read"));
-    assert!(happened.contains_key("a write that an earlier life had begun"));
 }
 
 /// Which numbers the tasks of a process have hangs on how many it has had before.
 #[test]
 fn lives_end_in_the_same_order_in_every_run_of_a_seed() {
-    let first = killed_by_seed().trace;
+    let first = killed_by_seed(10).trace;
     for tasks in 1..=2 {
         let runtime = tokio::runtime::Builder::new_current_thread().build();
         let runtime = runtime.expect("a runtime");
         (0..tasks).for_each(|_| drop(runtime.spawn(async {})));
-        assert!(killed_by_seed().trace == first, "after {tasks} tasks more");
+        assert!(
+            killed_by_seed(10).trace == first,
+            "after {tasks} tasks more"
+        );
     }
 }
 

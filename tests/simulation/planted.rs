@@ -278,7 +278,7 @@ const BUGS: [(PlantedBug, Shown); 101] = [
     (PlantedBug::SyncNoCopy, In(cases::power_cuts::of_unsynced)),
     (
         PlantedBug::ClaimForgottenDots,
-        In(cases::purged::simulation),
+        In(cases::forgotten::simulation),
     ),
     (
         PlantedBug::DropTheLateRepair,

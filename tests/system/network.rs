@@ -37,7 +37,7 @@ pub fn create() -> Outcome {
         .into());
     }
     shell(
-        "mount -t tmpfs drill /run; ip link add clients up type bridge; ip link add peers up type bridge",
+        "mount -t tmpfs cartwheel /run; ip link add clients up type bridge; ip link add peers up type bridge",
     )?;
     shell("ip address add 10.0.1.254/24 dev clients")?;
     (1..=NODES_MAX).try_for_each(connect)

@@ -1,8 +1,8 @@
-//! Failures of a drill, and waits with an end.
+//! Failures of a system test, and waits with an end.
 
 use std::time::{Duration, Instant};
 
-/// A failure ends the drill, and only people read it.
+/// A failure ends the system test, and only people read it.
 pub type Outcome<T = ()> = Result<T, Box<dyn std::error::Error>>;
 
 /// Longer than the removal of a million tombstones takes with default settings.

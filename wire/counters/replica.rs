@@ -15,7 +15,7 @@ pub struct ReplicaCounters {
     /// Tombstones purged by tombstone GC.
     pub purged: u64,
     /// Live records from which counters of old origins were pruned.
-    pub settled: u64,
+    pub pruned: u64,
     /// Origins drawn since the start.
     pub origins: u64,
     /// Hints recorded: writes that an owner has missed.

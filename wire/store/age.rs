@@ -13,12 +13,11 @@ pub struct StoreAge {
     /// The incarnation since that start: a copy may have had another one with the same number.
     pub incarnation: IncarnationId,
     /// The anti-entropy exchanges since that start.
-    pub comparisons: u64,
+    pub exchanges: u64,
 }
 
 impl StoreAge {
     pub fn is_before(self, other: Self) -> bool {
-        self.store == other.store
-            && (self.start, self.comparisons) < (other.start, other.comparisons)
+        self.store == other.store && (self.start, self.exchanges) < (other.start, other.exchanges)
     }
 }

@@ -4,7 +4,7 @@ use cartwheel::version::{Dot, Origin, RequestId, Stamp};
 
 use super::super::check;
 use super::*;
-use crate::history::{Asked, Ended, Outcome, Purged};
+use crate::history::{Asked, Ended, Forgotten, Outcome};
 
 const CARTS: &str = "carts";
 
@@ -196,7 +196,7 @@ fn nothing_is_expected_while_an_owner_is_damaged_or_of_an_incomplete_partition()
 fn what_an_owner_has_forgotten_is_not_expected() {
     let mut history = with_milk(ConflictRule::Siblings);
     page(&mut history, 4, 5, &[]);
-    history.purged.push(Purged {
+    history.forgotten.push(Forgotten {
         key: BucketKey::new(CARTS, "cart"),
         value: "milk".to_owned(),
         owner: 1,
@@ -205,7 +205,7 @@ fn what_an_owner_has_forgotten_is_not_expected() {
         until: Some(secs(3)),
     });
     assert!(is_missing(&history), "it knows it again");
-    history.purged[0].until = None;
+    history.forgotten[0].until = None;
     assert!(!is_missing(&history));
 }
 

@@ -56,7 +56,7 @@ fn history() -> History {
 }
 
 fn forgets(history: &mut History, owner: u64, from: u64, until: Option<u64>) {
-    history.purged.push(Purged {
+    history.forgotten.push(Forgotten {
         key: key(),
         value: "milk".to_owned(),
         owner,
@@ -138,7 +138,7 @@ fn a_value_that_was_replaced_may_be_back_if_the_replacement_was_forgotten() {
         );
         history.writes.push(replaces);
         (1..=owners).for_each(|owner| forgets(&mut history, owner, 5, None));
-        for one in &mut history.purged {
+        for one in &mut history.forgotten {
             one.what = Knowledge::Replacement;
         }
         history.last.insert(key(), ["milk".to_owned()].into());

@@ -12,15 +12,15 @@
 
 mod balance;
 mod fill;
-mod key_request;
 mod owner_sets;
 mod places;
 mod preference;
+mod request;
 mod roster;
 mod shares;
 mod spread;
 
-pub use key_request::{Candidate, ClaimError, KeyRequest};
+pub use request::{Candidate, ClaimError, ClaimRequest};
 
 use balance::Balance;
 use owner_sets::OwnerSets;
@@ -30,15 +30,15 @@ use shares::{Bounds, Shares};
 use crate::node::NodeId;
 
 /// The owners of each partition in order of preference: a bucket with n = k takes the first k. There are
-/// [`KeyRequest::depth`] of them, or as many as there are nodes with a capacity.
-pub fn claim(key_request: &KeyRequest<'_>) -> Result<Vec<Vec<NodeId>>, ClaimError> {
-    key_request::check(key_request)?;
-    let roster = Roster::new(key_request.candidates);
-    let former = Former::new(key_request, &roster);
-    let depth = key_request.depth.min(roster.len());
-    let shares = Shares::new(&roster, key_request.partitions, depth);
+/// [`ClaimRequest::depth`] of them, or as many as there are nodes with a capacity.
+pub fn claim(request: &ClaimRequest<'_>) -> Result<Vec<Vec<NodeId>>, ClaimError> {
+    request::check(request)?;
+    let roster = Roster::new(request.candidates);
+    let former = Former::new(request, &roster);
+    let depth = request.depth.min(roster.len());
+    let shares = Shares::new(&roster, request.partitions, depth);
     let mut sets = OwnerSets::new(&roster, &former, &shares, depth);
-    let mut places = sets.kept(key_request.partitions);
+    let mut places = sets.kept(request.partitions);
     fill::fill(&mut places, &sets, &shares.nodes);
     let bounds = [&shares.nodes[..], &[Bounds { least: 0, most: 0 }]].concat();
     Balance::new(&mut places, &mut sets, &bounds).settle();

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::key_request::{Candidate, KeyRequest};
+use super::request::{Candidate, ClaimRequest};
 use crate::node::NodeId;
 
 /// The candidates with a capacity, by id, so that their order in the input does not matter.
@@ -43,11 +43,11 @@ pub struct Former(Vec<Vec<Option<usize>>>);
 
 impl Former {
     /// Nodes outside the roster keep their position in the lists, so that prefixes do not change.
-    pub fn new(key_request: &KeyRequest<'_>, roster: &Roster) -> Self {
+    pub fn new(request: &ClaimRequest<'_>, roster: &Roster) -> Self {
         let number = |node: &NodeId| roster.nodes.binary_search(node).ok();
         let numbers = |list: &Vec<NodeId>| list.iter().map(number).collect();
-        let mut lists: Vec<_> = key_request.current.iter().map(numbers).collect();
-        lists.resize(key_request.partitions, Vec::new());
+        let mut lists: Vec<_> = request.current.iter().map(numbers).collect();
+        lists.resize(request.partitions, Vec::new());
         Self(lists)
     }
 

@@ -141,7 +141,7 @@ impl<V: Value> Proposal<V> {
             Outcome::Preempted => ProposalStep::Preempted {
                 round: self.next_round(),
             },
-            Outcome::Purged => ProposalStep::Preempted {
+            Outcome::VotesLost => ProposalStep::Preempted {
                 round: self.next_round().max(Ballot::FIRST_ROUND_OF_ALL),
             },
             Outcome::Missing(missing) => ProposalStep::Missing(missing),

@@ -32,7 +32,7 @@ pub(super) enum Outcome {
     /// A majority is available, but too many voters have promised a newer ballot.
     Preempted,
     /// Too many votes are lost for any majority.
-    Purged,
+    VotesLost,
     /// Too few voters are available.
     Missing(VotersMissing),
 }
@@ -105,7 +105,7 @@ impl Tally {
         } else if agreed + awaited >= required {
             Outcome::Open
         } else if forgetful > 0 && forgetful + lost + required > self.replies.len() {
-            Outcome::Purged
+            Outcome::VotesLost
         } else if agreed + awaited + preempted >= required {
             Outcome::Preempted
         } else {

@@ -14,7 +14,7 @@ const AGE: StoreAge = StoreAge {
     store: StoreId(5),
     start: 6,
     incarnation: IncarnationId(7),
-    comparisons: 8,
+    exchanges: 8,
 };
 
 pub fn examples() -> Vec<Example> {

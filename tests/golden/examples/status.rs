@@ -190,7 +190,7 @@ fn counters() -> CountersDescription {
             lost: 2,
             dedup_ids_dropped: 3,
             purged: 8,
-            settled: 9,
+            pruned: 9,
             origins: 4,
             hints: 5,
             hints_refused: 6,

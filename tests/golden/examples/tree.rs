@@ -29,7 +29,7 @@ pub fn examples() -> Vec<Example> {
             store: StoreId(5),
             start: 6,
             incarnation: IncarnationId(7),
-            comparisons: 8,
+            exchanges: 8,
         }),
         owner: NodeId(3),
         complete_as_of: Some(WallTime(1_800_000_000_000)),

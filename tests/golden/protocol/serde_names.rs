@@ -141,7 +141,7 @@ fn shapes_are_told_as_they_are() {
     let Shape::Fields(fields) = shape_of::<Welcome>() else {
         panic!("Welcome is a struct");
     };
-    assert_eq!(fields[..2], ["cluster", "node"]);
+    assert_eq!(fields[..2], ["version", "cluster"]);
     let variants = Shape::Variants(owned(&["Client", "Node"]));
     assert_eq!(shape_of::<PeerKind>(), variants);
     assert_eq!(shape_of_variant::<PeerKind>("Client"), Shape::OneValue);

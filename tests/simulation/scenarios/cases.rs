@@ -118,7 +118,7 @@ fn of_more_than_a_node_can_have_under_way_some_is_refused_and_the_rest_is_served
 #[test]
 fn a_node_that_has_forgotten_dots_on_their_way_does_not_claim_them() {
     for seed in seeds() {
-        cases::purged::simulation(seed).run().assert_clean();
+        cases::forgotten::simulation(seed).run().assert_clean();
     }
 }
 

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::JobKind;
 use crate::layout::View;
 use crate::membership::MemberState;
 use crate::node::NodeId;

@@ -15,7 +15,7 @@ pub enum Knowledge {
 
 /// A time in which an owner of a key has forgotten something of a value.
 #[derive(Clone, Debug)]
-pub struct Purged {
+pub struct Forgotten {
     /// The key.
     pub key: BucketKey,
     /// The value's name.

@@ -24,7 +24,7 @@ pub struct Candidate {
 
 /// The input of [`claim`](super::claim).
 #[derive(Clone, Copy, Debug)]
-pub struct KeyRequest<'a> {
+pub struct ClaimRequest<'a> {
     pub partitions: usize,
     /// Owners per partition: the largest replication factor (n) of all buckets.
     pub depth: usize,
@@ -59,22 +59,22 @@ pub enum ClaimError {
 }
 
 /// Rejects an input that has no solution.
-pub fn check(key_request: &KeyRequest<'_>) -> Result<(), ClaimError> {
-    let (partitions, depth) = (key_request.partitions, key_request.depth);
+pub fn check(request: &ClaimRequest<'_>) -> Result<(), ClaimError> {
+    let (partitions, depth) = (request.partitions, request.depth);
     if !(1..=PARTITIONS_MAX).contains(&partitions) {
         return Err(ClaimError::Partitions { partitions });
     }
     if !(1..=usize::from(N_MAX)).contains(&depth) {
         return Err(ClaimError::Depth { depth });
     }
-    let current = key_request.current.len();
+    let current = request.current.len();
     if current != 0 && current != partitions {
         return Err(ClaimError::PartitionsDiffer {
             current,
             partitions,
         });
     }
-    check_candidates(key_request.candidates)
+    check_candidates(request.candidates)
 }
 
 fn check_candidates(all: &[Candidate]) -> Result<(), ClaimError> {
