@@ -189,6 +189,7 @@ impl LayoutAdmin {
         let reports = Reports::of(&gossip, now).within(ring.layout().lineage());
         ClusterDescription {
             view: ring.layout().view(),
+            paused_jobs: ring.job_settings().paused().collect(),
             moving: ring.moving(),
             waits_for: ring.awaited(&reports).into_iter().collect(),
             draining: ring

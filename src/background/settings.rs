@@ -23,6 +23,13 @@ impl JobSettings {
         self.0.get(&kind).copied().unwrap_or_default()
     }
 
+    pub fn paused(&self) -> impl Iterator<Item = JobKind> {
+        self.0
+            .iter()
+            .filter(|(_, setting)| setting.is_paused)
+            .map(|(kind, _)| *kind)
+    }
+
     #[must_use]
     pub fn changed(&self, JobsChange { kind, change }: JobsChange) -> Self {
         let (mut all, mut setting) = (self.0.clone(), self.of(kind));

@@ -42,6 +42,8 @@ pub enum Cause {
     DiskPressure { node: NodeId, disk: DiskUsage },
     /// The clock of a node is off by more than the limit.
     ClockOff { node: NodeId, clock: ClockStatus },
+    /// An operator has paused a background job, which outlives restarts.
+    JobPaused { job: &'static str },
     /// A shard of a node has stopped reporting.
     Blocked { node: NodeId },
     /// An extension waits for its restart, or has ended.
@@ -101,6 +103,7 @@ impl Cause {
                     "the clock of {node} is {offset_ms} ms {side}, over the limit of {limit_ms} ms"
                 )
             }
+            Self::JobPaused { job } => format!("the background job {job} is paused on all nodes"),
             Self::Blocked { node } => format!("a shard of {node} is blocked"),
             Self::ExtensionFailed {
                 node,
@@ -132,13 +135,16 @@ impl Cause {
                 is_removed: true, ..
             } => "Cancel the layout change with `cartwheel cluster cancel`.",
             Self::Rebuilding { .. } => {
-                "Keep the other owners running, and wait: `cartwheel status` shows the time left."
+                "Keep the other owners running, and wait: `cartwheel jobs` shows the time left."
             }
             Self::DiskPressure { .. } => {
                 "Free or add disk space, delete keys, or let another node join."
             }
             Self::ClockOff { .. } => {
                 "Correct the node's clock (NTP): until then it refuses last-writer-wins writes."
+            }
+            Self::JobPaused { .. } => {
+                "Run `cartwheel jobs resume KIND` once the pause has served its purpose."
             }
             Self::Blocked { .. } => "Check the node's disk and log, and restart the node.",
             Self::ExtensionFailed { .. } => {

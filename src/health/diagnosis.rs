@@ -20,6 +20,8 @@ pub(super) fn causes(seen: &Observations<'_>) -> Vec<Cause> {
             None => causes.extend(of_absent(seen, member)),
         }
     }
+    let paused = seen.cluster.paused_jobs.iter();
+    causes.extend(paused.map(|kind| Cause::JobPaused { job: kind.name() }));
     causes
 }
 

@@ -4,8 +4,8 @@ use crate::failure::PeerState;
 use crate::layout::{Phase, View};
 use crate::membership::MemberState;
 use crate::message::client::{
-    ClockStatus, ClusterDescription, ClusterMember, ExtensionState, ExtensionStatus, PeerStatus,
-    RebuildStatus, RingDescription, StatusDescription,
+    ClockStatus, ClusterDescription, ClusterMember, ExtensionState, ExtensionStatus, JobKind,
+    PeerStatus, RebuildStatus, RingDescription, StatusDescription,
 };
 use crate::node::{NodeId, StoreId};
 use crate::store::DiskUsage;
@@ -35,6 +35,7 @@ impl World {
                 view: VIEW,
                 moving: 0,
                 waits_for: Vec::new(),
+                paused_jobs: Vec::new(),
                 draining: Vec::new(),
                 members: (1..=nodes).map(member).collect(),
             },
@@ -214,6 +215,14 @@ fn an_owner_that_is_being_rebuilt_counts_for_no_read() {
         [Cause::Rebuilding { node: NodeId(1) }]
     );
     assert_eq!(world.without(&[2]).health().verdict, Verdict::Unavailable);
+}
+
+#[test]
+fn a_paused_job_degrades() {
+    let mut world = World::of(3);
+    world.cluster.paused_jobs.push(JobKind::Gc);
+    assert_eq!(world.health().verdict, Verdict::Degraded);
+    assert_eq!(world.health().causes, [Cause::JobPaused { job: "gc" }]);
 }
 
 #[test]

@@ -129,6 +129,7 @@ pub(super) mod tests {
             view: END,
             moving: 12,
             waits_for: Vec::new(),
+            paused_jobs: Vec::new(),
             draining: draining.iter().copied().map(NodeId).collect(),
             members: vec![member(1, true), member(2, false)],
         }

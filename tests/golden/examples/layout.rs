@@ -196,6 +196,7 @@ fn cluster() -> ClusterDescription {
         view: VIEW,
         moving: 12,
         waits_for: vec![NodeId(1)],
+        paused_jobs: Vec::new(),
         draining: vec![NodeId(2)],
         members: vec![member],
     }

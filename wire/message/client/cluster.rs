@@ -66,6 +66,8 @@ pub struct ClusterDescription {
     pub draining: Vec<NodeId>,
     /// Every node that the replying node knows, by id.
     pub members: Vec<ClusterMember>,
+    /// The background jobs that an operator has paused.
+    pub paused_jobs: Vec<JobKind>,
 }
 
 /// One node of a cluster.
