@@ -212,11 +212,13 @@ pub enum PlantedBug {
     TrustALoneClock = 100,
     /// A put is acknowledged although it has lost to a stored stamp.
     AcknowledgeAnOutrankedPut = 101,
+    /// An exchange continues after a layout change, and joins its clocks.
+    OutliveTheLayout = 102,
 }
 
 impl PlantedBug {
     /// Every bug with its name.
-    pub const ALL: [(&'static str, Self); 101] = [
+    pub const ALL: [(&'static str, Self); 102] = [
         ("acknowledge-before-write", Self::AcknowledgeBeforeWrite),
         ("skip-the-overlay", Self::SkipTheOverlay),
         ("reuse-an-origin", Self::ReuseAnOrigin),
@@ -327,6 +329,7 @@ impl PlantedBug {
             "acknowledge-an-outranked-put",
             Self::AcknowledgeAnOutrankedPut,
         ),
+        ("outlive-the-layout", Self::OutliveTheLayout),
     ];
 
     /// The bug with this name.

@@ -32,6 +32,10 @@ pub struct AntiEntropyActor {
     following: Option<(View, Vec<NodeId>)>,
     /// Starts the next exchange; `None` during an exchange.
     timer: Option<SpawnHandle>,
+    /// The start of the last exchange.
+    began: Moment,
+    /// The number of announcements of the store's age.
+    announced: usize,
 }
 
 impl AntiEntropyActor {
@@ -41,6 +45,8 @@ impl AntiEntropyActor {
             proofs: Proofs::default(),
             following: None,
             timer: None,
+            began: node.now(),
+            announced: 0,
             node,
             gc,
         }
@@ -64,7 +70,14 @@ impl AntiEntropyActor {
         // A single node has no peer that must see its tombstones, so it exchanges with itself.
         let peer = self.schedule.next_peer().unwrap_or(self.node.node);
         // The hints that the peer is delivering also bring the same records.
-        if self.node.published.delivering.read().contains(&peer) {
+        let is_throttled = self
+            .node
+            .ring()
+            .job_settings()
+            .of(JobKind::Hints)
+            .limit
+            .is_some();
+        if !is_throttled && self.node.published.delivering.read().contains(&peer) {
             return self.exchange_later(context);
         }
         let (node, began) = (Arc::clone(&self.node), self.node.now());
@@ -73,7 +86,7 @@ impl AntiEntropyActor {
             node.run_exchange(JobKind::Repair, peer, complete_as_of)
                 .await
         };
-        self.timer = None;
+        (self.timer, self.began) = (None, began);
         context.spawn(
             exchange
                 .into_actor(self)
@@ -82,6 +95,19 @@ impl AntiEntropyActor {
                     actor.exchange_later(context);
                 }),
         );
+    }
+
+    /// Peers detect a restored backup by the age of the store (decision 47), which must reach them also while repair is
+    /// paused or one exchange takes long.
+    fn announce_age(&mut self, context: &mut Context<Self>) {
+        let is_overdue = self.node.now().since(self.began) > self.node.repair_interval() * 2;
+        let peers = self.node.exchange_peers(&self.node.ring());
+        if !is_overdue || peers.is_empty() || self.node.rebuild.is_rebuilding() {
+            return;
+        }
+        self.announced += 1;
+        let (node, peer) = (Arc::clone(&self.node), peers[self.announced % peers.len()]);
+        context.spawn(async move { node.announce_age(peer).await }.into_actor(self));
     }
 
     fn ended(
@@ -141,6 +167,7 @@ impl Actor for AntiEntropyActor {
     type Context = Context<Self>;
 
     fn started(&mut self, context: &mut Self::Context) {
+        context.run_interval(self.node.repair_interval(), Self::announce_age);
         self.exchange_later(context);
     }
 }

@@ -46,6 +46,8 @@ pub(super) enum ExchangeError {
     /// The peer sent hashes for other tree nodes than requested.
     #[error("the peer sent hashes for the wrong Merkle tree nodes")]
     OtherSums,
+    #[error("the layout has changed, or a rebuild has begun")]
+    Outdated,
     #[error(transparent)]
     Paused(#[from] Paused),
     /// The disk is too full to accept a transfer.
@@ -61,7 +63,10 @@ impl ExchangeError {
     pub(super) fn is_outage(&self) -> bool {
         matches!(
             self,
-            Self::Peer(CallError::Unreachable { .. }) | Self::DiskLow(_) | Self::Paused(_)
+            Self::Peer(CallError::Unreachable { .. })
+                | Self::DiskLow(_)
+                | Self::Paused(_)
+                | Self::Outdated
         )
     }
 
@@ -109,6 +114,7 @@ impl NodeContext {
         peer: NodeId,
         complete_as_of: Option<WallTime>,
     ) -> Result<(ExchangeStats, Exchanged), ExchangeError> {
+        let began_in = self.conditions();
         let mut exchange = self.begin(peer, complete_as_of).await?;
         if failpoints::is_planted(PlantedBug::JoinTheClockFirst) {
             self.join_clocks(&exchange.clone().finish().complete, &exchange.own_origins);
@@ -121,6 +127,7 @@ impl NodeContext {
         let mut load = RemoteLoad::default();
         while !exchange.descent.is_done() {
             let permit = self.scheduler.admit(kind).await?;
+            self.check_conditions(began_in)?;
             match exchange.descent.next(permit.grant.size.into()) {
                 Found::Inner(nodes) => self.descend(peer, nodes, &mut exchange).await?,
                 Found::Records(nodes) => {
@@ -141,6 +148,7 @@ impl NodeContext {
                 Found::Nothing => break,
             }
         }
+        self.check_conditions(began_in)?;
         found.unread = exchange.descent.unread();
         if failpoints::is_planted(PlantedBug::JoinTheClockOfTheEnd) {
             exchange = self.begin(peer, complete_as_of).await?;
@@ -167,6 +175,31 @@ impl NodeContext {
             self.scheduler.set_progress(kind, progress);
         }
         0
+    }
+
+    /// The view of the layout, and whether the store is rebuilding.
+    fn conditions(&self) -> (View, bool) {
+        (
+            self.shards.ring.read().layout().view(),
+            self.rebuild.is_rebuilding(),
+        )
+    }
+
+    /// A throttled exchange can last for hours. After a layout change cleanup may drain the records that it has pulled, and
+    /// its clocks would then cover records that this node lacks. A rebuild must not wait for it either.
+    fn check_conditions(&self, (view, was_rebuilding): (View, bool)) -> Result<(), ExchangeError> {
+        let (now, is_rebuilding) = self.conditions();
+        let has_changed = now != view && !failpoints::is_planted(PlantedBug::OutliveTheLayout);
+        if has_changed || is_rebuilding && !was_rebuilding {
+            return Err(ExchangeError::Outdated);
+        }
+        Ok(())
+    }
+
+    /// Tells a peer the age of this store, as the start of an exchange does.
+    pub(super) async fn announce_age(&self, peer: NodeId) {
+        // Exchanges report a peer that fails.
+        let _ = self.begin(peer, None).await;
     }
 
     /// A planned rebalance is not urgent. Lost replicas are restored as fast as client load allows.

@@ -25,6 +25,13 @@ use cartwheel::version::{Origin, Record};
 
 use super::context::NodeContext;
 use crate::bridge::Call;
+use actix::AsyncContext;
+
+/// The scrub waits for each purge, and a throttled GC must not stop it.
+const ADMISSION_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// The longest time for which the watermark outlives a layout change.
+const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
 
 pub struct GcActor {
     node: Arc<NodeContext>,
@@ -80,6 +87,10 @@ impl GcActor {
 
 impl Actor for GcActor {
     type Context = Context<Self>;
+
+    fn started(&mut self, context: &mut Self::Context) {
+        context.run_interval(FOLLOW_INTERVAL, |actor, _| _ = actor.follow());
+    }
 }
 
 impl Supervised for GcActor {
@@ -149,7 +160,8 @@ impl NodeContext {
         if keys.is_empty() {
             return;
         }
-        let Ok(permit) = self.scheduler.admit(JobKind::Gc).await else {
+        let admitted = tokio::time::timeout(ADMISSION_TIMEOUT, self.scheduler.admit(JobKind::Gc));
+        let Ok(Ok(permit)) = admitted.await else {
             return;
         };
         let watermark = self.published.gc_watermark.current();

@@ -78,7 +78,11 @@ impl TransferActor {
     }
 
     fn exchange(&mut self, context: &mut Context<Self>) {
-        let task = self.task().filter(|task| !self.node.is_paused(task.kind));
+        // The empty store of a joining node has nothing to copy, and must not wait for a paused rebuild.
+        let is_free = self.node.rebuild.is_due() && !self.node.rebuild.has_lost();
+        let task = self
+            .task()
+            .filter(|task| is_free || !self.node.is_paused(task.kind));
         let Some(Task { kind, sources, .. }) = task else {
             return self.exchange_later(context);
         };
@@ -118,7 +122,7 @@ impl TransferActor {
 
     fn failed(&mut self, kind: JobKind, source: NodeId, error: &ExchangeError) {
         // A source that was not asked may have the only replica of a write with a low consistency level (w).
-        if !matches!(error, ExchangeError::Paused(_)) {
+        if !matches!(error, ExchangeError::Paused(_) | ExchangeError::Outdated) {
             self.rebalance
                 .failed(source, self.node.ring().layout().view());
             self.node

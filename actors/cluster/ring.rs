@@ -181,7 +181,7 @@ impl Handler<Follow> for RingActor {
                 Err(RequestError::LayoutRefused { cause })
             }));
         }
-        if self.change_vote.refuses_metadata_of(&state, &known) {
+        if self.change_vote.refuses_buckets_of(&state, &known) {
             let cause = format!(
                 "the change to epoch {} is being cancelled: try again",
                 state.epoch.number

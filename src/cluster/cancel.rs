@@ -51,9 +51,9 @@ impl ChangeVote {
 
     /// Whether a node with this vote must refuse the new buckets of a layout: the cancelling epoch may lack these
     /// buckets, and their creation needs a majority of the old members.
-    pub fn refuses_metadata_of(self, other: &LayoutState, own: &LayoutState) -> bool {
+    pub fn refuses_buckets_of(self, other: &LayoutState, own: &LayoutState) -> bool {
         let is_cancelled = self.cancels && self.epoch == other.epoch.number;
-        let has_more = other.epoch.metadata.revision > own.epoch.metadata.revision;
+        let has_more = other.epoch.metadata.buckets.len() > own.epoch.metadata.buckets.len();
         is_cancelled && other.phase <= Phase::Copying && has_more
     }
 }

@@ -2,6 +2,8 @@
 
 use std::num::NonZeroU64;
 
+use crate::cases::slow_exchanges::{self, FILES, fill, join};
+use crate::seeds::seeds;
 use cartwheel::layout::Phase;
 use cartwheel::membership::MemberState;
 use cartwheel::message::client::MemberChange;
@@ -10,30 +12,10 @@ use cartwheel_client::{
 };
 use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, secs};
 
-const FILES: u64 = 400;
-const FILE_BYTES: usize = 1000;
 const LIMIT: u64 = 40_000;
 
 async fn job(client: &Client, kind: JobKind) -> Result<JobDescription, cartwheel_client::Error> {
     Ok(client.jobs().await?.jobs.remove(kind as usize))
-}
-
-async fn fill(client: &Client) -> ClientResult {
-    let name = "files".to_owned();
-    client
-        .create_bucket(BucketPolicy {
-            name,
-            ..BucketPolicy::default_bucket(3)
-        })
-        .await?;
-    for first in (0..FILES).step_by(50) {
-        let puts =
-            (first..first + 50).map(|key| PutItem::new(key.to_string(), vec![7; FILE_BYTES]));
-        for outcome in client.bucket("files").put_batch(puts).send().await {
-            outcome?;
-        }
-    }
-    Ok(())
 }
 
 async fn operate(cluster: Cluster) -> ClientResult {
@@ -44,9 +26,7 @@ async fn operate(cluster: Cluster) -> ClientResult {
     old.change_jobs(JobKind::Rebalance, JobChange::Pause)
         .await?;
     cluster.until(secs(12)).await;
-    let (node, state) = (NodeId(2), MemberState::Active);
-    old.change_member(MemberChange { node, state }).await?;
-    old.commit_layout().await?;
+    join(old).await?;
 
     cluster.until(secs(30)).await;
     let new = cluster.client_of([2], 0).await;
@@ -95,6 +75,39 @@ fn a_pause_survives_restarts_and_holds_for_a_joiner_and_a_limit_slows_the_rebala
         .at(secs(20), Fault::Crash(vec![1, 2]))
         .at(secs(21), Fault::Restart(vec![1, 2]))
         .at_most(secs(100))
+        .run()
+        .assert_clean();
+}
+
+#[test]
+fn an_exchange_that_outlives_its_layout_loses_nothing() {
+    for seed in seeds() {
+        slow_exchanges::across_a_cancel(seed).run().assert_clean();
+    }
+}
+
+#[test]
+fn a_paused_rebuild_holds_up_no_join() {
+    Simulation::from_seed(1)
+        .named("a join while rebuilds are paused")
+        .nodes(1)
+        .joining(1)
+        .configure(|config| config.gossip.round_ms = 200)
+        .client("operator", |cluster| async move {
+            cluster.until(secs(2)).await;
+            let client = cluster.client_of([1], 0).await;
+            let client = client.unrecorded();
+            client
+                .change_jobs(JobKind::Rebuild, JobChange::Pause)
+                .await?;
+            cluster.until(secs(8)).await;
+            join(client).await?;
+            cluster.until(secs(20)).await;
+            assert_eq!(client.cluster().await?.view.phase, Phase::Stable);
+            Ok(())
+        })
+        .at(secs(0), Fault::Crash(vec![2]))
+        .at(secs(5), Fault::Restart(vec![2]))
         .run()
         .assert_clean();
 }

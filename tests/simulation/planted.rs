@@ -23,7 +23,11 @@ enum Shown {
 }
 
 /// Each bug, and what shows it soonest.
-const BUGS: [(PlantedBug, Shown); 101] = [
+const BUGS: [(PlantedBug, Shown); 102] = [
+    (
+        PlantedBug::OutliveTheLayout,
+        In(cases::slow_exchanges::across_a_cancel),
+    ),
     (
         PlantedBug::AcknowledgeAnOutrankedPut,
         In(cases::wrong_stamps::of_all_clocks),

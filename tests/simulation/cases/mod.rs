@@ -28,6 +28,7 @@ pub mod power_cuts;
 pub mod repeats;
 pub mod retries;
 pub mod returning_stores;
+pub mod slow_exchanges;
 pub mod stragglers;
 pub mod twins;
 pub mod unsynced_answers;
