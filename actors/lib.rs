@@ -36,9 +36,9 @@
 //! | `runtime/` | network, clock, entropy, shards and store as parameters; mailboxes, snapshots, stats, range reader |
 //! | `failpoints/` | panics on demand, for tests |
 //!
-//! Every actor is supervised: a panic loses the message in hand, and the actor restarts. An extension
-//! backs off before the restart, and stops if it fails too often; the node continues. Connections are tasks: one
-//! that panics is closed.
+//! Every actor is supervised: a panic loses the message being handled, and the actor restarts. An extension restarts
+//! after a backoff, and is stopped if it fails too often, while the node continues. Each connection is a task, and a
+//! panic in that task closes the connection.
 
 mod admin;
 mod background;

@@ -94,7 +94,7 @@ fn on_refusal(refusal: &RequestError) -> Option<String> {
     Some(advice.to_owned())
 }
 
-/// Advice on a value over the limit.
+/// Advice on a value that exceeds the size limit.
 fn cut() -> String {
     format!(
         "Split it into several keys, or use a bucket with a higher limit: \

@@ -40,7 +40,7 @@ impl Arguments {
         let words: Vec<_> = words.into_iter().collect();
         let mut matches = match command.clone().try_get_matches_from(&words) {
             Ok(matches) => matches,
-            // Only for `--version`: other commands need not start RocksDB.
+            // The RocksDB version is looked up only for `--version`: other commands need not start RocksDB.
             Err(error) if error.kind() == ErrorKind::DisplayVersion => {
                 let version = format!("{}\n{}", env!("CARGO_PKG_VERSION"), Library::in_use());
                 command
@@ -55,7 +55,7 @@ impl Arguments {
     }
 }
 
-/// Treats an empty variable as unset: clap would parse it as an address.
+/// Treats an empty endpoints variable as unset: clap would parse the empty text as an address.
 fn without_variable(command: Words) -> Words {
     let names_cluster = |arg: &clap::Arg| arg.get_env() == Some(OsStr::new(ENDPOINTS));
     let command = command.mut_args(|arg| {
@@ -68,7 +68,7 @@ fn without_variable(command: Words) -> Words {
     command.mut_subcommands(without_variable)
 }
 
-// No doc comment: it would replace the command's own help.
+// This struct has no doc comment, because clap would show that comment instead of the command's own help.
 #[derive(Debug, Args)]
 pub struct OnCluster<C: Args> {
     #[command(flatten)]

@@ -1,5 +1,5 @@
-//! Node configuration from layers: flags override the environment, which overrides the file. The core
-//! has the defaults and all rules.
+//! Node configuration from layers: flags override the environment, which overrides the file. The core crate defines the
+//! defaults and all validation rules.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -60,7 +60,7 @@ pub enum ConfigurationError {
         path: PathBuf,
         cause: std::io::Error,
     },
-    /// A rule is broken.
+    /// A setting fails validation.
     #[error("{origin}: {cause}")]
     Refused {
         origin: String,
@@ -96,7 +96,7 @@ impl Sources {
         self.text(path, &text)
     }
 
-    /// Adds the text of a file, which need not exist yet.
+    /// Adds a layer from the text of a configuration file. The file need not exist yet.
     pub fn text(&mut self, path: &Path, text: &str) -> Result<(), ConfigurationError> {
         let origin = path.display().to_string();
         let settings = text.parse::<Table>().map_err(ConfigError::from);
@@ -154,7 +154,7 @@ impl Sources {
             .map(str::to_owned)
     }
 
-    /// Gives the last layer the lowest priority.
+    /// Gives the most recently added layer the lowest priority.
     pub fn lower_last(&mut self) {
         let last = self.layers.pop();
         self.layers.splice(..0, last);
@@ -170,12 +170,12 @@ impl Sources {
         Config::from_table(joined).map_err(|cause| self.refused(cause))
     }
 
-    /// Adds to an error the layer that its setting came from.
+    /// Adds to an error the name of the layer that supplied the invalid setting.
     pub fn refused(&self, cause: ConfigError) -> ConfigurationError {
         refused(&self.origin_of(&cause), cause)
     }
 
-    /// The last layer with the setting that an error names.
+    /// The name of the highest-priority layer that has the setting named in an error.
     fn origin_of(&self, error: &ConfigError) -> String {
         let gave = |layer: &&Layer| error.key().is_some_and(|key| has(&layer.settings, key));
         match self.layers.iter().rev().find(gave) {

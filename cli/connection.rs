@@ -15,7 +15,7 @@ use crate::output;
 /// Client name in the logs of the nodes.
 const NAME: &str = concat!("cartwheel command line ", env!("CARGO_PKG_VERSION"));
 
-/// How long a wait continues without any reply, and the interval between its attempts.
+/// How long a waiting command tolerates failed polls, and the interval between its retries.
 const PATIENCE: Duration = Duration::from_secs(60);
 const LOOK_AGAIN: Duration = Duration::from_secs(5);
 

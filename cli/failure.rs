@@ -22,7 +22,7 @@ pub enum Failure {
     /// The key has no value.
     #[error("not found: bucket {bucket:?} has no key {key:?}")]
     NotFound { bucket: String, key: String },
-    /// The output already shows the failure: no message.
+    /// The command's output already shows the failure, so no error message is printed.
     #[error("see the output")]
     Shown(FailureKind),
     #[error(transparent)]
@@ -72,10 +72,10 @@ pub enum Failure {
         path: PathBuf,
         cause: io::Error,
     },
-    /// A value over the limit of every bucket.
+    /// The value exceeds the maximum size that any bucket allows.
     #[error("{} is longer than {limit} bytes, the maximum of any bucket", .path.display())]
     EndlessValue { path: PathBuf, limit: u64 },
-    /// The system provides no timers or no sockets.
+    /// The operating system could not provide timers or sockets for the runtime.
     #[error("can't start: {cause}")]
     Runtime { cause: io::Error },
     /// A listing that lacks some partitions.
@@ -102,7 +102,7 @@ pub enum Failure {
 }
 
 impl Failure {
-    /// A key without a value: no message for scripts, which see it in the JSON.
+    /// The failure for a key without a value. With JSON output no message is printed, since the JSON shows the result.
     pub fn not_found(bucket: String, key: &[u8], format: Option<Format>) -> Self {
         match format {
             Some(Format::Json) => Self::Shown(FailureKind::NotFound),
@@ -120,7 +120,7 @@ impl Failure {
             Self::Shown(kind) => *kind,
             Self::DuringRebuild { failure, .. } => failure.kind(),
             Self::Configuration(_) | Self::Usage(_) | Self::Journal(_) => FailureKind::Usage,
-            // A node that `dev` has started reports bad settings as a node started by `serve` does.
+            // Bad settings give the same exit code under `dev` as under `serve`.
             Self::Process(error) if error.is_usage() => FailureKind::Usage,
             Self::Request(error) | Self::Write(error) => kind_of(error),
             _ => FailureKind::Refused,
@@ -132,7 +132,7 @@ impl Failure {
             Self::Request(error) => advice::on(error),
             Self::Write(error) => advice::on_write(error),
             Self::DuringRebuild { failure, advice, .. } => {
-                // The advice on a write says whether it may have been applied.
+                // The advice on a write says whether the write may have been applied.
                 let own = failure.advice().unwrap_or_default();
                 Some(format!("{advice} {own}").trim_end().to_owned())
             }
@@ -150,7 +150,7 @@ impl Failure {
 
     /// Prints the failure on standard error in the given format and returns the exit code.
     pub fn report(&self, format: Option<Format>) -> ExitCode {
-        // The reader closed the pipe because it needs no more.
+        // The reader of the pipe closed it because it needs no more output.
         if matches!(self, Self::Output(cause) if cause.kind() == io::ErrorKind::BrokenPipe) {
             return ExitCode::SUCCESS;
         }

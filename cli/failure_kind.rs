@@ -19,7 +19,7 @@ impl FailureKind {
         }
     }
 
-    /// The name in JSON.
+    /// The name of this failure class in JSON output.
     pub fn name(self) -> &'static str {
         match self {
             Self::NotFound => "not_found",

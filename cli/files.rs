@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
-/// The files hold the cluster's secret.
+/// Only the file's owner has access, because the files hold the cluster's secret.
 const OWNER_ONLY: u32 = 0o600;
 
 /// Replaces a file atomically with this text.

@@ -1,5 +1,5 @@
-//! The program `cartwheel`: nodes, and commands for clusters. It is also a library, so that your own
-//! binary can add extensions to the nodes and keep all commands.
+//! The program `cartwheel`: nodes, and commands for clusters. This crate is also a library, so that your own binary can
+//! add extensions to the nodes and keep all commands.
 //!
 //! ```text
 //!   arguments ─► commands/<one a file> ─► client library, files, processes
@@ -46,8 +46,8 @@ use cartwheel_actors::extension::Extension;
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
-/// Runs the command line of this process and returns the exit code. Nodes start these extensions in
-/// this order.
+/// Runs the command line of this process and returns the exit code. A node starts the given extensions in the given
+/// order.
 ///
 /// ```no_run
 /// fn main() -> std::process::ExitCode {
@@ -58,7 +58,7 @@ pub fn run(extensions: Vec<Extension>) -> ExitCode {
     run_with(std::env::args_os(), extensions)
 }
 
-/// Like [`run`], with the given command line; its first word is the name of the program.
+/// Like [`run`], with the given command line, whose first word is the name of the program.
 pub fn run_with(words: impl IntoIterator<Item = OsString>, extensions: Vec<Extension>) -> ExitCode {
     let arguments = arguments::Arguments::from_words(words);
     let format = arguments.output;

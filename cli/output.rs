@@ -48,9 +48,9 @@ pub fn raw(bytes: &[u8]) -> io::Result<()> {
     out.flush()
 }
 
-/// Prints a note on standard error, apart from the output that scripts read.
+/// Prints a note on standard error, separate from the output that scripts read.
 pub fn note(text: &str) {
-    // A failure can't be reported: standard error is the last resort.
+    // Ignore a write error: there is nowhere left to report it.
     let _ = writeln!(io::stderr().lock(), "{text}");
 }
 
@@ -68,7 +68,7 @@ pub fn table(headings: &[&str]) -> Table {
 /// The width of a plain terminal.
 pub const COLUMNS: u16 = 80;
 
-/// Breaks a line between words so that it fits [`COLUMNS`], and indents the rest.
+/// Wraps a line at word boundaries to fit [`COLUMNS`], and indents the continuation lines.
 pub fn wrapped(line: &str) -> String {
     let (mut text, mut width) = (String::new(), 0);
     for (number, word) in line.split(' ').enumerate() {
@@ -97,7 +97,7 @@ pub fn conflict(rule: ConflictRule) -> String {
     format!("{rule:?}").to_lowercase()
 }
 
-/// Bytes as readable text: UTF-8 without control characters unchanged, all else escaped.
+/// Formats bytes as readable text. Printable UTF-8 is unchanged, and everything else is escaped.
 pub fn readable(bytes: &[u8]) -> String {
     match std::str::from_utf8(bytes) {
         Ok(text) if !text.contains(|found: char| found.is_control() || found == '\\') => {

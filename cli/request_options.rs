@@ -150,7 +150,7 @@ impl RequestOptions {
         with_numbers!(request, self, of_writes, w, pw, dw).context(self.seen.context())
     }
 
-    /// Adds these options to a delete, except the context, which it already has.
+    /// Adds these options to a delete, except the context, which the delete already has.
     pub fn delete(&self, request: Delete) -> Delete {
         with_numbers!(request, self, of_writes, w, pw, dw)
     }

@@ -1,8 +1,8 @@
 //! Detection of standard streams that were closed at the start, as by `<&-` or `>&-` of a shell.
 //!
-//! Rust's runtime replaces a closed stream with /dev/null, so that no opened file gets its number.
-//! `main` can't tell that from the /dev/null of Python's `subprocess.DEVNULL` and Node's `ignore`,
-//! which mean an empty input and discarded output. So the check runs before the runtime starts.
+//! Rust's runtime replaces a closed stream with /dev/null, so that no opened file gets the stream's descriptor. `main`
+//! can't tell this replacement from the /dev/null of Python's `subprocess.DEVNULL` and Node's `ignore`, which mean an
+//! empty input and discarded output. The check therefore runs before the runtime starts.
 
 use std::io;
 use std::os::fd::AsFd;

@@ -1,4 +1,4 @@
-//! The status of every member, and the one definition of "up": the member replies at its client address.
+//! Collects the status of every member. A member counts as "up" if it replies at its client address.
 
 use std::time::{Duration, Instant};
 
@@ -24,13 +24,13 @@ pub struct Survey {
 
 pub struct Surveyed {
     pub member: MemberDescription,
-    /// Its status, or the reason why there is none.
+    /// The member's status, or the reason why the member returned none.
     pub status: Result<StatusDescription, String>,
-    /// `None` unless it was measured.
+    /// The member's request rate; `None` if the rate was not measured.
     pub requests_per_second: Option<u64>,
 }
 
-/// A status, and the rate of requests before it.
+/// A node's status, and the request rate measured just before that status.
 type Sample = (StatusDescription, Option<u64>);
 
 impl Survey {
@@ -72,7 +72,7 @@ pub fn is_gone(member: &ClusterMember) -> bool {
     }
 }
 
-/// Asks every member that is not gone.
+/// Requests the status of every member that is not decommissioned or force-removed.
 pub async fn ask(
     target: &Target,
     cluster: &ClusterDescription,
@@ -86,7 +86,7 @@ pub async fn ask(
     replies.into_iter().map(Surveyed::from).collect()
 }
 
-/// Prefers the ring's address, as all other commands do; the ring lacks nodes that have not joined yet.
+/// Uses the member's address from the ring, as other commands do, unless the node has not joined the ring yet.
 fn described(member: &ClusterMember, ring: &RingDescription) -> MemberDescription {
     let owner = ring.members.iter().find(|own| own.node == member.node);
     owner.cloned().unwrap_or_else(|| MemberDescription {
@@ -107,7 +107,7 @@ async fn sample(client: &Client, window: Option<Duration>) -> Result<Sample, Err
         Instant::now(),
     );
     tokio::time::sleep(window).await;
-    // A node reads its shards first, and may then wait for an extension.
+    // Stop the clock before the request: a node reads its shard counters first, and may then wait for an extension.
     let elapsed_ms = began.elapsed().as_millis().max(1);
     let status = client.status().await?;
     let after: u64 = status.shards.iter().map(|shard| shard.answered).sum();

@@ -59,7 +59,7 @@ pub fn from_base64(text: &str) -> Result<Bytes, DecodeError> {
     Ok(BASE64_STANDARD.decode(text.trim())?.into())
 }
 
-/// A key in JSON: a string where it is text, else an object with its base64.
+/// A key in JSON: a string if the key is text, otherwise an object with the key in base64.
 pub struct JsonKey<'a>(pub &'a [u8]);
 
 impl Serialize for JsonKey<'_> {

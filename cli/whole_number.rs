@@ -20,7 +20,7 @@ pub fn between<T: TryFrom<i64>>(
     }
 }
 
-/// Accepts numbers from a lower bound.
+/// Accepts numbers at or above a lower bound.
 pub fn from<T: TryFrom<i64>>(least: i64) -> impl Fn(&str) -> Result<T, OutOfBounds> + Clone {
     between(least, i64::MAX)
 }

@@ -1,9 +1,9 @@
 //! Offset of the local wall clock, estimated from the clocks of the peers (rule 8).
 //!
-//! A peer reads its clock somewhere between request and reply, so the middle of the round trip is off by
-//! at most half of it (Cristian: "Probabilistic Clock Synchronization", Distributed Computing 3, 1989).
-//! No single clock is authoritative: the median of all clocks, the local one included, decides. It is
-//! right as long as most clocks are.
+//! A peer reads its clock at some point between request and reply. Assuming the middle of the round trip is wrong by at
+//! most half the round trip (Cristian: "Probabilistic Clock Synchronization", Distributed Computing 3, 1989). No single
+//! clock is authoritative: the cluster time is the median of all clocks, including the local clock. The median is right
+//! as long as most clocks are right.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::message::client::RequestError;
 use crate::node::NodeId;
 use crate::time::{Moment, WallTime};
 
-/// Age at which a reading expires, and the peer counts as down: a few rounds of requests.
+/// A clock reading expires at this age, which is a few rounds of requests. The peer counts as down afterwards.
 const READING_AGE_MAX: Duration = Duration::from_secs(20);
 
 /// One clock request to a peer, and its reply.
@@ -23,7 +23,7 @@ pub struct ClockExchange {
     pub asked: Moment,
     /// Time of the reply.
     pub answered: Moment,
-    /// The peer's wall clock in between.
+    /// The peer's wall clock, read between the request and the reply.
     pub wall: WallTime,
 }
 
@@ -38,17 +38,17 @@ pub struct ClockOffsets {
 /// Whether a majority of the members has verified the local clock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Trust {
-    /// In the last round.
+    /// A majority has verified the clock in the last round.
     #[default]
     Now,
-    /// Earlier, at this local moment and cluster time.
+    /// A majority last verified the clock at this local moment and cluster time.
     Since(Moment, WallTime),
-    /// Not since the start of the node.
+    /// No majority has verified the clock since the start of the node.
     Never,
 }
 
 impl ClockOffsets {
-    /// No readings yet. `limit` is the largest allowed offset of the local clock.
+    /// Creates an empty set of readings. `limit` is the largest allowed offset of the local clock.
     pub fn new(limit: Duration) -> Self {
         let peers = BTreeMap::new();
         Self {
@@ -58,7 +58,7 @@ impl ClockOffsets {
         }
     }
 
-    /// No readings yet, and no trust in the local clock until a round ends with a majority.
+    /// Creates an empty set of readings, and distrusts the local clock until a majority has replied in one round.
     pub fn unverified(limit: Duration) -> Self {
         Self {
             trust: Trust::Never,
@@ -71,7 +71,7 @@ impl ClockOffsets {
         self.limit
     }
 
-    /// Ends a round of readings. Returns whether a majority of these members, this node included, has a recent reading.
+    /// Ends a round of readings. Returns whether a majority of the members, counting this node, has a recent reading.
     pub fn round_ended(
         &mut self,
         own: NodeId,
@@ -87,15 +87,15 @@ impl ClockOffsets {
         let has_majority = 2 * members.iter().filter(is_read).count() > members.len();
         self.trust = match self.trust {
             _ if has_majority => Trust::Now,
-            // The readings have not expired yet.
+            // The cluster time is still accurate here, because the readings have not expired yet.
             Trust::Now => Trust::Since(now, self.cluster_time(now, wall)),
             earlier => earlier,
         };
         has_majority
     }
 
-    /// The latest time for a stamp while the local clock is unverified: a stamp from the future would win over later
-    /// writes. A node that has been isolated since its start stamps by logical counters only.
+    /// The upper limit of write timestamps while the local clock is unverified, since a future timestamp would win over
+    /// later writes. A node that has been isolated since its start stamps writes by logical counters only.
     pub fn stamp_limit(&self, now: Moment) -> Option<WallTime> {
         match self.trust {
             _ if failpoints::is_planted(PlantedBug::TrustALoneClock) => None,
@@ -107,14 +107,14 @@ impl ClockOffsets {
         }
     }
 
-    /// Stores a peer's reading in place of its earlier one.
+    /// Stores a peer's clock reading, replacing the peer's earlier reading.
     pub fn observe(&mut self, peer: NodeId, exchange: ClockExchange) {
         self.peers.insert(peer, exchange);
     }
 
-    /// The certain part of the local clock's offset from the median, in milliseconds; positive if the
-    /// local clock is behind. The monotonic clock carries the readings to now, so that a jump of the
-    /// local wall clock shows at once.
+    /// The local clock's offset from the median, less the measurement uncertainty, in milliseconds; positive if the
+    /// local clock is behind. The readings are extrapolated to the present with the monotonic clock, so that a jump of
+    /// the local wall clock shows at once.
     pub fn offset_ms(&self, now: Moment, wall: WallTime) -> i64 {
         let fresh = |exchange: &&ClockExchange| now.since(exchange.answered) <= READING_AGE_MAX;
         let peers = self.peers.values().filter(fresh);
@@ -145,8 +145,8 @@ impl ClockOffsets {
 }
 
 impl ClockExchange {
-    /// The certain part of the peer's offset from the local clock: half of the round trip is subtracted,
-    /// down to zero.
+    /// The offset of the peer's clock from the local clock, less the measurement uncertainty: the offset is moved
+    /// towards zero by half of the round trip.
     fn offset_ms(&self, now: Moment, wall: WallTime) -> i64 {
         let half = self.answered.since(self.asked) / 2;
         let elapsed = half.saturating_add(now.since(self.answered));

@@ -1,7 +1,7 @@
 //! The core of Cartwheel: all decisions, as pure state machines.
 //!
-//! No IO, no clock, no threads, no randomness of its own: time and random numbers are arguments, and every state
-//! machine takes inputs and returns effects.
+//! The core does no I/O, reads no clock, starts no threads and has no randomness of its own. Time and random numbers
+//! are arguments, and every state machine takes inputs and returns effects.
 
 pub mod admission;
 pub mod background;

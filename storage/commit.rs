@@ -1,11 +1,11 @@
-//! The commit thread: group commit with one write per round, and one sync if a batch needs it.
+//! The commit thread, which does group commit: each round is one write, plus one sync if any batch needs a sync.
 //!
 //! ```text
 //!   take the queued batches ─► write ─► complete those without a sync ─► sync ─► complete the rest
 //! ```
 //!
-//! While it waits for the disk, the next round accumulates: under load many batches share a sync, and an
-//! idle store replies at once, since no batch waits for others. A shard gets at most two calls per
+//! While the commit thread waits for the disk, batches queue up for the next round. Under load many batches therefore
+//! share a sync, while an idle store commits a batch at once. The commit thread calls each shard at most twice per
 //! round.
 
 use std::sync::Arc;
@@ -20,27 +20,27 @@ use cartwheel::store::{
 use crate::health::Health;
 use crate::journal::Journal;
 
-/// The capacity of the commit queue, beyond which shards block: far more than the credits of all shards
-/// together, so that it is never reached in practice.
+/// The capacity of the commit queue; shards block when the queue is full. The capacity far exceeds the credits of all
+/// shards together, so the queue never fills in practice.
 pub(crate) const COMMIT_QUEUE_MAX: usize = 16 * 1024;
 
-/// One round is one record of the log and one buffer in memory, so both limits bound memory; measured,
-/// batches beyond a few hundred gain nothing.
+/// The limits of one group commit, which bound memory: a round is one log record and one buffer. In measurements,
+/// rounds of more than a few hundred batches were no faster.
 const ROUND_BATCHES_MAX: usize = 1024;
 const ROUND_BYTES_MAX: usize = 4 * 1024 * 1024;
 
-/// A `SyncLater` batch is synced within this time, although no caller waits for it: the most that a buffered bucket
-/// loses in a power cut. Twenty syncs a second cost a fast disk nothing, and a disk with 5 ms syncs a tenth of its
-/// time.
+/// A `SyncLater` batch is synced within this time, although no caller waits for the sync. A buffered bucket therefore
+/// loses at most this period of writes in a power cut. Twenty syncs a second cost a fast disk nothing, and take a tenth
+/// of the time of a disk with 5 ms syncs.
 const SYNC_LATER_WITHIN: Duration = Duration::from_millis(50);
 
 pub(crate) enum Command {
     Commit(Queued),
-    /// The last command: batches queued after it are lost.
+    /// Stops the commit thread. Batches queued after this command are lost.
     Close,
 }
 
-/// A batch, and the sink of its shard at submission.
+/// A batch, and the sink that receives the batch's completion.
 pub(crate) struct Queued {
     pub(crate) submission: Submission,
     pub(crate) sink: Arc<dyn CompletionSink>,
@@ -102,7 +102,7 @@ impl<J: Journal> Committing<J> {
                 Next::End => break,
             }
         }
-        // After a close, a power cut loses nothing.
+        // Sync before closing, so that a later power cut loses nothing.
         self.sync();
     }
 
@@ -126,7 +126,7 @@ impl<J: Journal> Committing<J> {
         self.commands.recv_timeout(left)
     }
 
-    /// Takes the batches queued after the first, up to the limits of a round.
+    /// Collects `first` and further queued batches, up to the limits of one group commit.
     fn gather(&mut self, first: Queued) -> Vec<Queued> {
         let mut bytes = first.submission.batch.bytes();
         let mut round = vec![first];
@@ -166,7 +166,7 @@ impl<J: Journal> Committing<J> {
         }
     }
 
-    /// An empty batch only waits until earlier batches are durable, as for a record that a replica already has.
+    /// Writes a round. An empty batch only waits for earlier batches to be durable, as when a replica has the record.
     fn write(&mut self, round: &[Queued]) -> Result<(), StoreError> {
         let batches = round.iter().map(|queued| &queued.submission.batch);
         if batches.clone().all(Batch::is_empty) {
@@ -216,8 +216,8 @@ impl<J: Journal> Committing<J> {
         }
     }
 
-    /// Never retries: after a failed sync the kernel may have dropped the unwritten pages, and a second
-    /// sync that succeeds proves nothing.
+    /// Fails the store without a retry: after a failed sync the kernel may have dropped the unwritten pages, so a
+    /// successful second sync would not prove that the data is on disk.
     fn fail(&mut self, error: StoreError) {
         if self.health.check().is_ok() {
             tracing::error!(%error, "store failed: restart the node to reopen it");

@@ -64,7 +64,7 @@ fn check_settings(
     checked.map_err(|conflict| OpenError::SettingDiffers { path, conflict })
 }
 
-/// Identity and settings go into one batch, so that no store has only one of them.
+/// Writes the identity and the fixed settings in one batch, so that a store has either both or neither.
 fn mint(
     engine: &Arc<Engine>,
     wanted: Identity,

@@ -6,11 +6,11 @@ use std::path::Path;
 
 use crate::{OpenError, synced_mark};
 
-/// Locked while the store is open. RocksDB's own lock reports a conflict only as text; this one also
-/// covers the time before the database exists.
+/// The file that is locked while the store is open. RocksDB's own lock reports a conflict only as error text, and does
+/// not cover the time before the database exists.
 const LOCK_FILE: &str = "cartwheel.lock";
 
-/// RocksDB's pointer to its newest manifest: without it there is no database.
+/// RocksDB's pointer to its newest manifest: without this file there is no database.
 const CURRENT_FILE: &str = "CURRENT";
 
 /// Files that may exist before the database: our lock, the directory of a new ext4 volume, and the files
@@ -31,7 +31,7 @@ pub fn holds_store(path: &Path) -> bool {
     path.join(CURRENT_FILE).exists() || synced_mark::is_set(path)
 }
 
-/// Whether another process has the store open, as far as this one can determine.
+/// Whether another process has the store open, as far as this process can tell.
 pub fn is_open(path: &Path) -> bool {
     let file = File::options().write(true).open(path.join(LOCK_FILE));
     file.is_ok_and(|file| match file.try_lock() {
@@ -49,8 +49,8 @@ pub(crate) struct Lock {
 }
 
 impl Drop for Lock {
-    /// Unlocks explicitly: a process being forked briefly holds a copy of the file descriptor, which would keep the
-    /// lock after a mere close.
+    /// Unlocks explicitly: a forked child briefly holds a copy of the file descriptor, which would keep the lock if the
+    /// file were only closed.
     fn drop(&mut self) {
         // Unlocking fails only if no lock is held.
         let _ = self.file.unlock();
@@ -74,8 +74,8 @@ pub(crate) fn take(path: &Path) -> Result<Lock, OpenError> {
     }
 }
 
-/// Syncs every parent directory it changes: a power cut could otherwise lose the new directory, and with
-/// it the synced files inside.
+/// Creates a directory and syncs every changed parent directory. Otherwise a power cut could lose the new directory,
+/// including the synced files inside.
 fn create(path: &Path) -> io::Result<()> {
     if path.is_dir() {
         return Ok(());
@@ -107,8 +107,8 @@ fn lock(path: &Path) -> Result<Lock, OpenError> {
     }
 }
 
-/// Finds a foreign file in a directory without a database. RocksDB would create an empty database beside
-/// it, and remove files that look like its own: a damaged store would be lost.
+/// Finds an unexpected file in a directory without a database. Such a file may belong to a damaged store, which RocksDB
+/// would destroy by creating an empty database and removing files that look like its own.
 fn foreign_file(path: &Path) -> io::Result<Option<String>> {
     if path.join(CURRENT_FILE).exists() {
         return Ok(None);

@@ -1,4 +1,4 @@
-//! Samples the disk usage of a store, and keeps a ballast file: removing it lets the store open on a full disk.
+//! Samples a store's disk usage, and keeps a ballast file that is removed to let the store open on a full disk.
 
 use std::fs::{self, File};
 use std::io;
@@ -10,7 +10,7 @@ use std::time::Duration;
 use cartwheel::store::{DiskPressure, DiskUsage};
 use nix::sys::statvfs::statvfs;
 
-/// A node writes a few megabytes at most in this time.
+/// The interval between samples of the disk usage. A node writes at most a few megabytes in this time.
 const SAMPLE_EVERY: Duration = Duration::from_millis(50);
 
 /// The files are listed once per this many samples.
@@ -23,13 +23,13 @@ const OPENING_BYTES: u64 = 2 << 20;
 
 pub(crate) struct DiskWatch {
     path: PathBuf,
-    /// Zero for the default.
+    /// The free bytes below which puts are refused; zero selects the default.
     reserve_bytes: u64,
     usage: Mutex<DiskUsage>,
 }
 
 impl DiskWatch {
-    /// Takes the first sample, and removes the ballast from a full disk.
+    /// Takes the first sample of the disk usage, and removes the ballast file if the disk is full.
     pub(crate) fn open(path: &Path, reserve_bytes: u64) -> io::Result<Self> {
         let watch = Self {
             path: path.to_owned(),
@@ -52,7 +52,7 @@ impl DiskWatch {
         self.usage().pressure() >= DiskPressure::Full
     }
 
-    /// Samples until the sender of `closed` is dropped.
+    /// Samples the disk usage until the sender of `closed` is dropped.
     pub(crate) fn run(&self, closed: &Receiver<()>) {
         let mut logged = DiskPressure::Normal;
         for sample in (1..=SAMPLES_PER_LISTING).cycle() {
@@ -85,7 +85,7 @@ impl DiskWatch {
 
     fn sample(&self, data_bytes: u64) -> io::Result<()> {
         let system = statvfs(&self.path)?;
-        // The widths of these numbers differ between platforms.
+        // The integer types of the file system's block counts differ between platforms.
         let bytes = |blocks: u128| {
             u64::try_from(blocks * u128::from(system.fragment_size())).unwrap_or(u64::MAX)
         };
@@ -103,8 +103,8 @@ impl DiskWatch {
         Ok(())
     }
 
-    /// Takes a sample that includes the size of the files, and grows the ballast to the bytes that opening the store
-    /// would write. The ballast never shrinks: freeing blocks delays syncs (decision 63).
+    /// Samples the disk usage and the store's file sizes, and grows the ballast file to the size that opening the store
+    /// would write. The ballast never shrinks, because freeing blocks delays syncs (decision 63).
     fn list(&self) -> io::Result<()> {
         self.sample(self.size_of(&["sst", "log"])?)?;
         let (size, needed) = (

@@ -36,7 +36,7 @@ pub(crate) struct Engine {
     mark: SyncedMark,
     /// Whether the store was opened despite lost synced writes.
     has_lost: bool,
-    /// The last field, so that it is released after the database: fields are dropped in order.
+    /// The directory lock is the last field, so that it is released after the database is closed.
     _lock: Lock,
 }
 
@@ -62,8 +62,8 @@ impl Engine {
         log_check::check(path)?;
         if log_check::lacks_logs(path).map_err(io)? {
             check_without_logs(path, accept_lost_writes)?;
-            // RocksDB refuses log chaining without a log, as after a crash during the first open. This creates a log;
-            // the synced mark shows whether a write was lost.
+            // RocksDB refuses to chain logs if no log exists, as after a crash during the first open. Opening without
+            // chaining creates a log; the synced mark still shows whether a write was lost.
             drop(database(path, resources, extensions, false)?);
         }
         let (mark, synced) = SyncedMark::open(path).map_err(io)?;
@@ -103,7 +103,7 @@ impl Engine {
         self.mark.sync().map_err(unmarked)
     }
 
-    /// Whether nothing was ever written.
+    /// Whether the database has never been written to.
     pub(crate) fn is_new(&self) -> bool {
         self.db.latest_sequence_number() == 0
     }
@@ -166,7 +166,7 @@ impl Engine {
         })))
     }
 
-    /// The entries as RocksDB stores them, without unpacking.
+    /// Iterates over the entries as RocksDB stores them, without splitting packs into their entries.
     fn stored(
         &self,
         family: Family,
@@ -175,7 +175,7 @@ impl Engine {
     ) -> Result<impl Iterator<Item = Result<(Bytes, Bytes), StoreError>> + use<'_>, StoreError>
     {
         let handle = self.handle(family, StoreOperation::Read)?;
-        // RocksDB fails on inverted bounds; the store's contract treats them as empty.
+        // RocksDB fails on inverted bounds; the store's contract treats them as an empty range.
         let until = until.max(from);
         let mode = IteratorMode::From(from, Direction::Forward);
         let entries = self.db.iterator_cf_opt(handle, tuning::range(until), mode);
@@ -213,7 +213,7 @@ impl Engine {
     }
 
     /// Flushes and compacts the node's column families, which also frees the log. Writes continue meanwhile. Returns
-    /// false if RocksDB reports an error; a concurrent close does not count as one.
+    /// false if RocksDB reports an error; a concurrent close does not count as an error.
     pub(crate) fn compact(&self) -> bool {
         let (options, unbounded) = (tuning::compaction(), None::<&[u8]>);
         let handles = Family::OURS.map(|family| self.db.cf_handle(&family.name()));
@@ -266,8 +266,8 @@ impl Engine {
 impl Journal for Arc<Engine> {
     fn write<'a>(&self, batches: impl Iterator<Item = &'a Batch>) -> Result<(), StoreError> {
         let mut entries: Vec<&BatchEntry> = batches.flat_map(Batch::entries).collect();
-        // An insert in key order finds the previous insert's search path in the CPU cache. The sort is stable: the last
-        // change of a key stays the last.
+        // Sort by key, so that each insert finds the previous insert's search path in the CPU cache. The sort is
+        // stable, so the last change of a key still wins.
         entries.sort_by(|one, other| (one.family, &one.key).cmp(&(other.family, &other.key)));
         let bytes = entries.iter().map(|entry| entry.bytes() + ENTRY_OVERHEAD);
         let numbers =
@@ -299,7 +299,7 @@ impl Journal for Arc<Engine> {
     }
 }
 
-/// A commit number in a damaged block proves nothing: the scrub reports that block.
+/// Whether the families' commit numbers differ. A number in a damaged block is ignored: the scrub reports the block.
 fn families_differ(db: &DB) -> bool {
     let number = |family: Family| {
         let handle = db.cf_handle(&family.name())?;
@@ -322,8 +322,8 @@ fn loss_of(path: &Path, synced: u64, found: u64) -> OpenError {
     }
 }
 
-/// Refuses a database that has tables but no logs, while the logs can still be restored. Its last sequence number
-/// proves nothing: one family may have flushed the last write, and another family none of the earlier writes.
+/// Refuses a database that has tables but no logs, so that an operator can still restore the logs. The last sequence
+/// number can't rule out a loss: one family may have flushed the last write while another has flushed nothing.
 fn check_without_logs(path: &Path, accept_lost_writes: bool) -> Result<(), OpenError> {
     let io = |source| OpenError::Io {
         path: path.to_owned(),
@@ -372,8 +372,8 @@ fn database(
     DB::open_cf_descriptors(&options, path, families).map_err(unopened)
 }
 
-/// Families of a later version, or of an extension that this binary does not have. RocksDB opens all
-/// families or none, and the stored format can only be read from an open database.
+/// Lists the column families of a later version, or of an extension that this binary lacks. RocksDB must open all
+/// families, and the stored format can be read only from an open database.
 fn unknown_families(path: &Path, known: &[Family]) -> Vec<rocksdb::ColumnFamilyDescriptor> {
     let found = DB::list_cf(&Options::default(), path).unwrap_or_default();
     let known = |name: &String| known.iter().any(|family| family.name() == *name);

@@ -1,4 +1,4 @@
-//! The file system of a path: measurements of a disk mean little without it.
+//! Finds the file system of a path, which is needed to interpret disk benchmarks.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -14,7 +14,7 @@ pub fn file_system_of(path: &Path) -> String {
         .unwrap_or_else(|| "unknown".to_owned())
 }
 
-/// The longest mount point above the path, and the last of several mounts on it.
+/// The file system of the longest mount point that contains the path. If mounts are stacked, the last mount wins.
 fn file_system_in(mounts: &str, path: &Path) -> Option<String> {
     let above = mounts.lines().filter_map(mount);
     let above = above.filter(|(point, _)| path.starts_with(point));
@@ -22,7 +22,7 @@ fn file_system_in(mounts: &str, path: &Path) -> Option<String> {
     nearest.map(|(_, file_system)| file_system)
 }
 
-/// `36 35 98:0 /root /mount/point options … - ext4 /dev/sda1 options`
+/// Parses a line such as `36 35 98:0 /root /mount/point options … - ext4 /dev/sda1 options`
 fn mount(line: &str) -> Option<(PathBuf, String)> {
     let (mount, source) = line.split_once(" - ")?;
     let point = mount.split(' ').nth(4)?;

@@ -1,5 +1,5 @@
-//! The store format, kept in the name of an empty file: opening RocksDB to read the identity would already replay logs
-//! and write tables, which a newer format may not survive.
+//! The store's format version, kept in the name of an empty file. The version must be readable without RocksDB: opening
+//! RocksDB replays logs and writes tables, which could damage a store with a newer format.
 
 use std::fs::{self, File};
 use std::path::Path;
@@ -10,7 +10,7 @@ use crate::open_error::OpenError;
 
 pub(crate) const PREFIX: &str = "cartwheel.format-";
 
-/// Refuses a directory with a newer format, and changes nothing in it.
+/// Refuses a store with a newer format, without changing any file.
 pub(crate) fn check(path: &Path) -> Result<(), OpenError> {
     // An unreadable directory is reported when the store is opened.
     let files = fs::read_dir(path).into_iter().flatten().flatten();
@@ -31,7 +31,7 @@ pub(crate) fn check(path: &Path) -> Result<(), OpenError> {
     }
 }
 
-/// Records the format of an opened store. If a power cut loses the file, the identity still has the number.
+/// Creates the store's format file. If a power cut loses the file, the store's identity still has the format.
 pub(crate) fn record(path: &Path) -> Result<(), OpenError> {
     let path = path.join(format!("{PREFIX}{STORE_FORMAT}"));
     File::create(&path)

@@ -4,7 +4,7 @@ use std::sync::OnceLock;
 
 use cartwheel::store::{StoreError, StoreOperation};
 
-/// Healthy until the first failure, which is permanent.
+/// A store is healthy until its first failure, and then stays failed.
 #[derive(Default)]
 pub(crate) struct Health {
     failure: OnceLock<StoreError>,
@@ -15,7 +15,7 @@ impl Health {
         self.failure.get().cloned().map_or(Ok(()), Err)
     }
 
-    /// Fails the store permanently. Returns the first cause.
+    /// Fails the store permanently. Returns the cause of the store's first failure.
     pub(crate) fn end(&self, cause: StoreError) -> StoreError {
         self.failure.get_or_init(|| cause).clone()
     }

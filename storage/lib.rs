@@ -7,8 +7,8 @@
 //!          ── peek ───► block cache and memtables, on the shard's own thread
 //! ```
 //!
-//! It implements the contract of `cartwheel::store`, and knows nothing of the records' meaning. The
-//! first failed write or sync fails it permanently: it has to be reopened.
+//! The store implements the contract of `cartwheel::store`, and treats records as opaque bytes. After the first failed
+//! write or sync, the store refuses all work until it is reopened.
 
 mod commit;
 mod commit_number;

@@ -1,4 +1,4 @@
-//! The RocksDB library of this process. A shared one may have been replaced since the build.
+//! The RocksDB library of this process. A shared library may have been replaced since the build.
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};
@@ -7,7 +7,7 @@ use rocksdb::{DB, Env, InfoLogger, LogLevel, Options};
 
 use crate::OpenError;
 
-/// The version that the bindings describe, and on which recovery was tested.
+/// The RocksDB version that the bindings describe, and on which recovery was tested.
 const PINNED: &str = "11.8.1";
 
 /// The RocksDB in use. It displays as `RocksDB 11.8.1 (static)`.
@@ -18,7 +18,7 @@ pub struct Library {
 }
 
 impl Library {
-    /// Asks the loaded library, without touching a file.
+    /// Asks the loaded RocksDB library for its version, without touching a file.
     pub fn in_use() -> Self {
         static VERSION: OnceLock<Option<String>> = OnceLock::new();
         let version = VERSION.get_or_init(logged_version).clone();
@@ -44,7 +44,7 @@ impl fmt::Display for Library {
     }
 }
 
-/// The C interface has no call for the version, but each attempt to open a database logs it.
+/// RocksDB's C interface has no call for the version, but RocksDB logs its version whenever a database is opened.
 fn logged_version() -> Option<String> {
     let version = Arc::new(OnceLock::new());
     let logged = Arc::clone(&version);
@@ -58,7 +58,7 @@ fn logged_version() -> Option<String> {
             }
         },
     ));
-    // The attempt fails in memory. The bindings first create the directory on the real file system, so it has to exist.
+    // This open fails, in memory only. The path must exist, or the bindings would create it on the real file system.
     drop(DB::open(&options, "/"));
     version.get().cloned()
 }

@@ -1,7 +1,7 @@
-//! Finds log damage that RocksDB mishandles: 11.8.1 rereads some damaged records forever, so a node with one flipped
-//! bit would neither start nor say why. Also finds zeroed ranges, which RocksDB skips silently.
+//! Finds log damage that RocksDB mishandles: version 11.8.1 rereads some damaged records forever, so a node with one
+//! flipped bit would neither start nor say why. The check also finds zeroed ranges, which RocksDB skips silently.
 //!
-//! The format: blocks of 32 KiB with records that never cross them, each with a masked CRC-32C, its length and its
+//! A log consists of 32 KiB blocks. A record never crosses a block boundary, and has a masked CRC-32C, a length and a
 //! kind (<https://github.com/facebook/rocksdb/wiki/Write-Ahead-Log-File-Format>).
 
 use std::fs::{self, File};
@@ -13,7 +13,7 @@ use crate::OpenError;
 
 const BLOCK_LEN: usize = 32 * 1024;
 
-/// The checksum, the length and the kind. Some kinds are followed by a four-byte number, which the checksum covers.
+/// A log record's header: checksum, length and kind. Some kinds add a four-byte number, which the checksum covers.
 const HEADER_LEN: usize = 7;
 const NUMBER_LEN: usize = 4;
 
@@ -23,14 +23,14 @@ const KIND_AT: u64 = 6;
 /// The kind of an unfragmented record.
 const WHOLE: u8 = 1;
 
-/// The kinds of nearly all records: zero, whole and fragmented. RocksDB detects damage in these kinds.
+/// The usual kinds of log records: zero, whole and fragments. RocksDB detects damage in records of these kinds.
 const USUAL_KINDS: std::ops::RangeInclusive<u8> = 0..=4;
 
-/// Checks the files that RocksDB reads first. A damaged manifest is refused.
+/// Checks the manifest and the write-ahead logs before RocksDB reads them. A damaged manifest is refused.
 ///
-/// In a write-ahead log, a damaged record of an unusual kind is given a usual kind. Unless only the kind was damaged,
-/// its checksum then fails: recovery ends there, and the synced mark shows whether a synced write is lost. Truncating
-/// the log would hide the damage, and RocksDB would continue with the next log, after a gap.
+/// A damaged log record of an unusual kind is rewritten to a usual kind. Unless only the kind was damaged, RocksDB then
+/// finds a bad checksum and ends recovery at that record; the synced mark shows whether a synced write is lost.
+/// Truncating the log instead would hide the damage, and RocksDB would continue with the next log after a gap.
 pub(crate) fn check(path: &Path) -> Result<(), OpenError> {
     let io = |source| OpenError::Io {
         path: path.to_owned(),
@@ -66,7 +66,7 @@ fn manifest(path: &Path) -> io::Result<Option<PathBuf>> {
     Ok(manifest.is_file().then_some(manifest))
 }
 
-/// Whether any write was ever flushed.
+/// Whether the directory has table files, which means that a write was flushed.
 pub(crate) fn has_tables(path: &Path) -> io::Result<bool> {
     Ok(!files(path, "sst")?.is_empty())
 }
@@ -93,13 +93,13 @@ fn make_usual(log: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Ends recovery at pages that have not reached the disk, although later ones may have.
+/// Makes log recovery stop at the first zeroed page: that page never reached the disk, although later pages may have.
 fn end_at_zeros(log: &Path) -> io::Result<()> {
     let zeros = find_damage(File::open(log)?, 0, zeros_in)?;
     zeros.map_or(Ok(()), |at| expose(log, at))
 }
 
-/// Gives a record a kind whose checksum RocksDB verifies.
+/// Changes a log record's kind to a kind whose checksum RocksDB verifies.
 fn expose(log: &Path, at: u64) -> io::Result<()> {
     tracing::warn!(log = %log.display(), at, "a record of the log is damaged");
     let writer = File::options().write(true).open(log)?;
@@ -107,7 +107,7 @@ fn expose(log: &Path, at: u64) -> io::Result<()> {
     writer.sync_all()
 }
 
-/// The position of the first damage of one sort, in a file that is read from the block at `start`.
+/// Scans a file from the block at `start`, and returns the position of the first damage that the given check finds.
 fn find_damage(
     mut file: impl Read,
     mut start: u64,
@@ -128,7 +128,7 @@ fn find_damage(
     }
 }
 
-/// The first record without length and kind.
+/// The offset of the first record in a block whose length and kind are zero.
 fn zeros_in(block: &[u8]) -> Option<usize> {
     let mut at = 0;
     loop {
@@ -139,7 +139,7 @@ fn zeros_in(block: &[u8]) -> Option<usize> {
     }
 }
 
-/// The first damaged record of an unusual kind.
+/// The offset of the first damaged record of an unusual kind in a block.
 fn damage_in(block: &[u8]) -> Option<usize> {
     let mut at = 0;
     while let Some((header, rest)) = block.get(at..)?.split_first_chunk::<HEADER_LEN>() {
@@ -160,7 +160,7 @@ fn damage_in(block: &[u8]) -> Option<usize> {
     None
 }
 
-/// RocksDB masks the checksums in its files, since one over bytes that contain their own is weak.
+/// RocksDB masks the checksums in its files, because a CRC over data that contains CRCs is weak.
 fn masked_crc(bytes: &[u8]) -> u32 {
     const DELTA: u32 = 0xa282_ead8;
     crc32c::crc32c(bytes).rotate_right(15).wrapping_add(DELTA)

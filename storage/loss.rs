@@ -1,8 +1,8 @@
-//! A store that has lost synced writes, and is opened all the same (decision 22).
+//! Recovery of a store that has lost synced writes but is opened anyway (decision 22).
 //!
 //! Each column family is flushed independently, and only the log keeps them consistent. Without the log, Merkle leaves
 //! and slice clocks may cover lost records: the leaves would hide these records from a rebuild, and the clocks would
-//! tell other owners that they were deleted.
+//! tell other owners that the records were deleted.
 
 use std::sync::Arc;
 
@@ -15,17 +15,17 @@ use cartwheel::transfer::StoreState;
 use crate::engine::Engine;
 use crate::journal::Journal;
 
-/// Recomputes the Merkle leaves, removes the slice clocks, and sets the store to rebuilding. Reads all records.
+/// Recomputes the Merkle leaves, removes the slice clocks, and marks the store as rebuilding. This reads all records.
 pub(crate) fn note(engine: &Arc<Engine>, partitions: u32) -> Result<(), StoreError> {
     let (from, until) = ClockKey::RANGE;
     let clocks = engine.scan(Family::Meta, from, until, usize::MAX)?;
     let clocks = clocks.into_iter().map(|(key, _)| key);
     let mark = engine.get(Family::Meta, StoreState::KEY)?;
     let batch = recounted(engine, partitions)?.after_lost_writes(clocks, mark.as_ref());
-    // One write: the synced mark shows the loss only until the next one.
+    // Make all changes in one batch, because the synced mark shows the loss only until the next write.
     engine.write([&batch].into_iter())?;
     engine.sync()?;
-    // Otherwise a power cut could restore the synced mark that shows the loss.
+    // Sync the mark, or a power cut could bring back the old mark that shows the loss.
     engine.sync_mark()
 }
 

@@ -8,12 +8,12 @@ use cartwheel::node::{ClusterId, NodeId};
 use cartwheel::store::{IdentityError, StoreError};
 use rocksdb::ErrorKind;
 
-/// An error of opening a store. The store is unchanged, except that after lost writes RocksDB has moved
-/// the rest of its log into files.
+/// An error while opening a store. The store is unchanged, except after lost writes: in that case RocksDB has flushed
+/// the readable part of its log into tables.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum OpenError {
-    /// The process has loaded another version of RocksDB than it was built for.
+    /// The process has loaded another version of RocksDB than the program was built for.
     #[error("this program has loaded {found}, but needs RocksDB {needed}")]
     WrongLibrary { found: String, needed: &'static str },
     /// The store is already open, in this process or another.
@@ -35,11 +35,11 @@ pub enum OpenError {
         found: ClusterId,
         wanted: ClusterId,
     },
-    /// The store was created with another value of a fixed setting.
+    /// A setting that is fixed at creation differs between the store and the configuration.
     #[error("{} was created with {conflict}", path.display())]
     SettingDiffers {
         path: PathBuf,
-        /// The setting, the store's value and the configured one.
+        /// The setting, the store's value and the configured value.
         conflict: SettingConflict,
     },
     /// The store was written by a version with another format.
@@ -58,11 +58,11 @@ pub enum OpenError {
     /// The recorded fixed settings can't be read.
     #[error("the fixed settings recorded in {} can't be read: {cause}", path.display())]
     DamagedSettings { path: PathBuf, cause: String },
-    /// The directory is not empty and has no database, or a damaged one.
+    /// The directory is not empty, but its database is missing or damaged.
     #[error("{} is not a store: it contains other files, such as {file}", path.display())]
     NotAStore {
         path: PathBuf,
-        /// One of the other files.
+        /// One of the unexpected files in the directory.
         file: String,
     },
     /// RocksDB refuses to open the store.
@@ -97,7 +97,7 @@ pub enum OpenError {
     /// The logs lack writes that some tables have, so records, Merkle leaves and slice clocks are inconsistent.
     #[error("the *.log files of {} lack writes that some of its tables have", path.display())]
     FamiliesDiffer { path: PathBuf },
-    /// The operating system refused a directory, a file or a thread.
+    /// The operating system failed to provide a directory, a file or a thread.
     #[error("can't open {}: {source}", path.display())]
     Io { path: PathBuf, source: io::Error },
     /// The store's identity can't be read or written.
@@ -123,7 +123,7 @@ impl OpenError {
         is_disk_full(&self.to_string())
     }
 
-    /// Adds the path to an error of the identity.
+    /// Converts an identity error, adding the store's path.
     pub(crate) fn of_identity(path: PathBuf, error: IdentityError) -> Self {
         match error {
             IdentityError::AnotherNode { found, wanted } => Self::BelongsToAnotherNode {

@@ -1,11 +1,11 @@
-//! Packs: many small entries as one value of RocksDB (decision 65).
+//! Packs: many small entries stored together as one RocksDB value (decision 65).
 //!
 //! ```text
 //!   key     the first ten bits of the entries' keys, as u16      big-endian
 //!   value   (key bin, value bin | nil)*                          MessagePack, in key order; nil removes
 //! ```
 //!
-//! A round appends its changes to a pack as one merge operand. Flushes, compactions and reads merge the operands.
+//! A group commit appends its changes to a pack as one merge operand. Flushes, compactions and reads merge operands.
 
 use std::cell::Cell;
 use std::cmp::Reverse;
@@ -18,21 +18,21 @@ use rmp::Marker;
 use rmp::encode::ByteBuf;
 use rocksdb::{MergeOperands, Options};
 
-/// The column family stored in packs: each record changes a Merkle leaf, and leaves are read only at startup.
+/// The column family stored in packs: every record write changes a Merkle leaf, but leaves are read only at startup.
 pub(crate) const PACKED: Family = Family::Trees;
 
-/// The leaves of 64 partitions take 2 MB per replication factor (n). A merge holds a few copies of one pack in memory.
+/// The key bits that select a pack: 64 partitions' leaves, 2 MB per replication factor. A merge holds a few copies.
 const PACK_MASK: u16 = 0xFFC0;
 
-/// The bytes of the two lengths of a small entry.
+/// The bytes that encode the key length and the value length of a small entry.
 const LENGTHS_LEN: usize = 4;
 
-/// The key of the pack for a key. Packs have the order of their entries.
+/// The key of the pack that holds an entry. Packs sort in the same order as their entries.
 pub(crate) fn pack_of(key: &[u8]) -> [u8; 2] {
     ((prefix(key) >> 48) as u16 & PACK_MASK).to_be_bytes()
 }
 
-/// The operand for changes in key order. The last change of a key counts.
+/// Encodes changes, sorted by key, as a merge operand. The last change of a key wins.
 pub(crate) fn encode(changes: &[&BatchEntry]) -> Vec<u8> {
     let len = changes.iter().map(|change| change.bytes() + LENGTHS_LEN);
     let mut pack = ByteBuf::with_capacity(len.sum());
@@ -77,7 +77,7 @@ pub(crate) fn set_merge_operator(options: &mut Options) {
     );
 }
 
-/// Removals stay as long as an older part of the pack may exist.
+/// Whether a merge keeps removal entries, as it must while an older part of the pack may exist.
 #[derive(Clone, Copy, PartialEq)]
 enum Removals {
     Keep,
@@ -87,7 +87,7 @@ enum Removals {
 /// An entry in a merge: ordered by key, then the newest first.
 #[derive(PartialEq, PartialOrd)]
 struct Entry<'a> {
-    /// Decides most comparisons without a look at the key.
+    /// The key's first eight bytes, which decide most comparisons without reading the whole key.
     prefix: u64,
     key: &'a [u8],
     part: Reverse<u32>,
@@ -109,7 +109,7 @@ impl<'a> Entry<'a> {
     }
 }
 
-/// Merges the parts of a pack, given the oldest first. `None` if one is malformed, which RocksDB reports as corruption.
+/// Merges a pack's parts, oldest first. Returns `None` if a part is malformed, which RocksDB reports as corruption.
 fn merge(parts: &[&[u8]], removals: Removals) -> Option<Vec<u8>> {
     let unread = Cell::new(parts.iter().map(|part| part.len()).sum::<usize>());
     let parts = (0..).zip(parts.iter().copied());
@@ -141,7 +141,7 @@ fn take_bytes<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
     rest.split_off(..len as usize)
 }
 
-/// The first eight bytes of a key, filled up with zeros.
+/// The first eight bytes of a key, padded with zeros.
 fn prefix(key: &[u8]) -> u64 {
     (0..8).fold(0, |prefix, at| {
         prefix << 8 | u64::from(key.get(at).copied().unwrap_or(0))

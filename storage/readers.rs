@@ -11,17 +11,17 @@ use cartwheel::store::{CompletionSink, Delivery, Family, Range, StoreError, Tick
 use crate::engine::Engine;
 use crate::health::Health;
 
-/// Two concurrent reads: a slow one does not delay the others, and two cores have no use for more
-/// threads.
+/// The number of reader threads. With two threads, one slow read does not delay all other reads; more threads would not
+/// help on two cores.
 pub(crate) const READERS: usize = 2;
 
-/// The capacity of the read queue, beyond which shards block: the loads of 32 shards, and a range.
+/// The read queue holds the loads of 32 shards plus one range read. Shards block when the queue is full.
 pub(crate) const READ_QUEUE_MAX: usize = 32 * LOADS_MAX + 1;
 
-/// The values that one reader reads at a time. More would leave the other readers without work.
+/// The number of values that one reader takes at a time. A larger number would leave the other readers idle.
 pub(crate) const LOADS_TOGETHER: usize = 32;
 
-/// The most bytes of values that are held back for the rest of their request before the shard gets them.
+/// A reader delivers values to the shard once it has read this many bytes, even if the request has more values.
 const DELIVERY_BYTES: usize = 1024 * 1024;
 
 pub(crate) enum Request {
@@ -68,7 +68,7 @@ impl Load {
     }
 }
 
-/// Reads values, and wakes their shard once unless they are large.
+/// Reads values and delivers them to their shard in one call, or in several calls if the values are large.
 fn read_values(
     sink: &Arc<dyn CompletionSink>,
     family: Family,
@@ -91,7 +91,7 @@ fn read_values(
     }
 }
 
-/// One of the readers; they share a queue.
+/// One reader thread. All readers share one queue.
 pub(crate) struct Reader {
     pub(crate) engine: Arc<Engine>,
     pub(crate) health: Arc<Health>,
@@ -106,7 +106,7 @@ impl Reader {
         }
     }
 
-    /// The waiting reader holds the lock, and the others wait for it.
+    /// Takes the next read. One idle reader holds the queue's lock while it waits; the others wait for the lock.
     fn next(&self) -> Option<Load> {
         let requests = self.requests.lock();
         let requests = requests.unwrap_or_else(PoisonError::into_inner);

@@ -1,7 +1,7 @@
 //! Reclaims the disk space of removed records.
 //!
 //! RocksDB compacts when new writes fill a level. Removals are small and fill none, so a store that has purged its
-//! tombstones, or drained slices to new owners, would keep its size until as much is written again.
+//! tombstones, or drained slices to new owners, would keep its size until the same amount of data is written again.
 
 use std::path::Path;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
@@ -10,7 +10,7 @@ use std::{fs, io, thread};
 
 use crate::engine::{Engine, Entries};
 
-/// The sampling interval. GC purges records more often than this while it finds any.
+/// The interval between samples of the removal count. Tombstone GC, while it has work, purges more often than this.
 const COUNT_EVERY: Duration = Duration::from_secs(10);
 
 /// A compaction is due when one in this many entries is a removal. This bounds the entries rewritten per removal.
@@ -19,7 +19,7 @@ const ENTRIES_PER_REMOVAL: u64 = 8;
 /// Compact after this many samples (one hour), even if deletes continue.
 const COUNTS_MAX: u32 = 360;
 
-/// Exists from the start of a compaction until it has succeeded.
+/// A marker file that exists from the start of a compaction until the compaction has succeeded.
 const MARK: &str = "cartwheel.compacting";
 
 /// The backoff after a failed compaction. On a damaged table or a full disk the compaction fails the store, and the
@@ -43,8 +43,8 @@ fn reclaim(engine: &Engine, waves: &mut Waves, mark: &Path) -> io::Result<()> {
     }
 }
 
-/// Compacts the store. RocksDB may drop the flush that this waits for if another one begins at that moment, so it is
-/// requested again.
+/// Compacts the store. The compaction waits for a flush, which RocksDB may drop if another flush begins at the same
+/// moment, so the flush is requested repeatedly.
 fn compact(engine: &Engine) -> bool {
     let (running, ended) = sync_channel::<()>(0);
     thread::scope(|scope| {
@@ -59,7 +59,7 @@ fn compact(engine: &Engine) -> bool {
     })
 }
 
-/// Runs `compact`, which returns whether it succeeded, unless a recent compaction failed.
+/// Runs `compact` unless a recent compaction failed. `compact` returns whether it succeeded.
 fn attempt(mark: &Path, compact: impl FnOnce() -> bool) -> io::Result<()> {
     let began = fs::metadata(mark).and_then(|mark| mark.modified());
     if began.is_ok_and(|began| began.elapsed().is_ok_and(|age| age < BACKOFF)) {
@@ -88,16 +88,16 @@ impl Entries {
 /// Finds the end of a wave of removals.
 #[derive(Default)]
 struct Waves {
-    /// The removals at the last sample.
+    /// The removal count at the last sample.
     removals: u64,
-    /// The most new removals between two samples since the last compaction.
+    /// The highest number of new removals per sample since the last compaction.
     peak: u64,
-    /// The consecutive samples with many removals.
+    /// The number of consecutive samples with many removals.
     counts: u32,
 }
 
 impl Waves {
-    /// A wave has ended when its rate has fallen to an eighth of the peak: every store has a few ongoing deletes.
+    /// A wave of removals ends when its rate falls to an eighth of the peak, since deletes never stop entirely.
     fn has_ended(&mut self, entries: Entries) -> bool {
         let (removals, are_many) = (entries.removals, entries.has_many_removals());
         let new = removals.saturating_sub(self.removals);

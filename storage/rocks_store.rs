@@ -34,10 +34,10 @@ pub struct OpenOptions {
     pub node: NodeId,
     /// The cluster that the store must belong to.
     pub cluster: ClusterId,
-    /// The fixed settings, which a new store records and an existing one must match.
+    /// The fixed settings, which a new store records and an existing store must match.
     pub settings: FixedSettings,
-    /// The id of a new store. It must be random: only this id distinguishes a wiped or copied store from
-    /// the original.
+    /// The id of a new store. The id must be random: only this id distinguishes a wiped or copied store from the
+    /// original.
     pub new_store_id: StoreId,
     /// The capacity of the block cache in bytes.
     pub block_cache_bytes: usize,
@@ -111,15 +111,15 @@ impl RocksStore {
         self.identity
     }
 
-    /// Commits the queued batches, syncs, and stops all threads; later requests fail. The directory can
-    /// be reopened once the store is dropped, too.
+    /// Commits the queued batches, syncs, and stops all threads; later requests fail. The directory can be reopened
+    /// only after the store is also dropped.
     pub fn close(&self) {
         let threads = self.threads.lock();
         let threads = mem::take(&mut *threads.unwrap_or_else(PoisonError::into_inner));
         if threads.is_empty() {
             return;
         }
-        // A thread that has already ended needs no message.
+        // Ignore a send error: it means that the thread has already ended.
         let _ = self.commands.send(Command::Close);
         for _ in 0..READERS {
             let _ = self.requests.send(Request::Close);
@@ -128,7 +128,7 @@ impl RocksStore {
             join(thread);
         }
         self.health.abandon("it is closed");
-        // This also cancels a compaction that the last thread waits for.
+        // Ending RocksDB's background work also cancels any compaction that the reclaim thread waits for.
         self.engine.end_background_work();
         let background = self.background.lock();
         for (open, thread) in mem::take(&mut *background.unwrap_or_else(PoisonError::into_inner)) {
@@ -247,8 +247,8 @@ fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<JoinHan
     thread::Builder::new().name(name.to_owned()).spawn(work)
 }
 
-/// Joins a thread, unless it is the current one: a sink may drop the last handle to the store on one of
-/// the store's own threads.
+/// Joins a thread, unless it is the current thread: a sink may drop the last handle to the store on one of the store's
+/// own threads.
 fn join(thread: JoinHandle<()>) {
     if thread.thread().id() == thread::current().id() {
         return;

@@ -1,24 +1,24 @@
 //! The synced mark: the number of the last synced write, stored beside the log.
 //!
-//! RocksDB replays its log up to the first damage and drops the rest. That is right for the torn end
-//! after a crash, but silently loses synced writes when the disk has damaged the middle. The mark
-//! distinguishes the two.
+//! RocksDB replays its log up to the first damage and drops the rest. This behaviour is right for a torn write at the
+//! end of the log, but silently loses synced writes when the disk has damaged the middle of the log. The synced mark
+//! tells the two cases apart.
 
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-/// The file, in the store's directory.
+/// The name of the synced mark's file in the store's directory.
 pub(crate) const FILE: &str = "cartwheel.synced";
 
-/// The mark of a store that was found without its logs.
+/// The synced mark for a store whose logs are missing: higher than any write number.
 pub(crate) const BEYOND_ALL: u64 = u64::MAX;
 
-/// The number, and the checksum of its bytes.
+/// The length of the synced mark: a write number and its checksum.
 const LEN: usize = 12;
 
-/// Whether a directory has a mark that was ever set, so that it had a database.
+/// Whether a directory has a synced mark that was ever set, which proves that the directory had a database.
 pub(crate) fn is_set(path: &Path) -> bool {
     fs::metadata(path.join(FILE)).is_ok_and(|file| file.len() > 0)
 }
@@ -30,8 +30,8 @@ pub(crate) struct SyncedMark {
 impl SyncedMark {
     /// Opens or creates the mark of a store, and reads it.
     ///
-    /// A partially written mark counts as none: the file is synced only around a loss, and a power cut leaves
-    /// an earlier number or none.
+    /// A partially written mark counts as no mark. The file is synced only when a loss is recorded or cleared, so a
+    /// power cut may leave an earlier number or no number.
     pub(crate) fn open(path: &Path) -> io::Result<(Self, Option<u64>)> {
         let mut options = File::options();
         let options = options.create(true).truncate(false).read(true).write(true);
@@ -45,7 +45,7 @@ impl SyncedMark {
         Ok((Self { file }, known))
     }
 
-    /// Records durably that synced writes are lost, whatever the database recovers. The next sync clears this.
+    /// Records durably that synced writes are lost, whatever the database recovers. The next sync clears the record.
     pub(crate) fn set_beyond_all(path: &Path) -> io::Result<()> {
         let (mark, _) = Self::open(path)?;
         mark.set(BEYOND_ALL)?;
@@ -57,7 +57,7 @@ impl SyncedMark {
         self.file.sync_all()
     }
 
-    /// Records that every write up to this one is on the disk.
+    /// Records that every write up to `number` is on the disk.
     pub(crate) fn set(&self, number: u64) -> io::Result<()> {
         self.file.write_all_at(&encode(number), 0)
     }

@@ -14,39 +14,39 @@ pub(crate) struct Resources {
     pub(crate) block_cache_bytes: usize,
     pub(crate) memtable_bytes: usize,
     pub(crate) open_files_max: Option<u32>,
-    /// False on a full disk, where a preallocated log or manifest would take the space of the first table.
+    /// Whether to preallocate files. Not on a full disk, where a log or manifest would take the first table's space.
     pub(crate) preallocates: bool,
 }
 
 const MIB: usize = 1024 * 1024;
 
-/// A new key passes the filters of up to ten tables before it is written. With the usual ten bits, one new key in
-/// twenty waited for a needless block read; with 14 bits, one in a hundred (decision 62).
+/// Before a new key is written, it is looked up in the Bloom filters of up to ten tables. With the usual ten bits per
+/// key, one new key in twenty caused a needless block read; with 14 bits, one in a hundred does (decision 62).
 const BLOOM_BITS_PER_KEY: f64 = 14.0;
 
-/// The share of a memtable used for its Bloom filter. Most keys read before a write are in no memtable:
-/// without the filter each costs a search of every skip list.
+/// The share of a memtable used for its Bloom filter. Most keys read before a write are in no memtable: without the
+/// filter each such read searches every skip list.
 const MEMTABLE_FILTER_SHARE: f64 = 0.02;
 
 /// The load factor of a block's hash table, which finds a key in its block without a search.
 const BLOCK_HASH_RATIO: f64 = 0.75;
 
-/// The other families are small compared with the objects.
+/// The memtable size of a column family. All other families are small compared with the objects family.
 fn memtable_bytes(family: Family, objects: usize) -> usize {
     match family {
         Family::Objects => objects,
-        // A Merkle leaf is rewritten often: the fewer flushes, the fewer of its versions reach a table.
+        // A Merkle leaf is rewritten often, so a larger memtable keeps more of its versions from reaching a table.
         Family::Trees => 8 * MIB,
         Family::Hints | Family::Extension(_) => 8 * MIB,
         Family::Meta => MIB,
     }
 }
 
-/// The level-0 tables that trigger a compaction. RocksDB's default of four compacts the same records twice as often,
-/// which adds an eighth to the time per record written. Reads skip these tables by their Bloom filters.
+/// The number of level-0 tables that trigger a compaction. RocksDB's default of four compacts the same records twice as
+/// often, which adds an eighth to the time per record written. Reads skip these tables by their Bloom filters.
 const WAITING_TABLES: i32 = 8;
 
-/// Fewer than for records: a compaction holds a pack from each level-0 table in memory.
+/// The level-0 trigger for packs is lower than for records: a compaction holds one pack per table in memory.
 const WAITING_PACK_TABLES: i32 = 4;
 
 /// The level-0 table counts at which writes slow down, and stop. A restart adds up to sixteen small tables.
@@ -56,35 +56,35 @@ const STOPPING_TABLES: i32 = 48;
 /// One memtable is filled while two are flushed, so that one slow flush does not stall writes.
 const MEMTABLES_MAX: i32 = 3;
 
-/// With eight such pieces in place of one memtable, the commit thread takes a quarter less time.
+/// The size of a memtable piece. Eight pieces instead of one memtable cut the commit thread's time by a quarter.
 const MEMTABLE_PIECE_BYTES: usize = 4 * MIB;
 
-/// The longest log to replay when opening, about a second. It also keeps a rarely written family from
-/// holding back the log of the others.
+/// The maximum size of the write-ahead log, which takes about a second to replay. The limit also keeps a rarely written
+/// column family from preventing the deletion of old logs.
 const WAL_BYTES_MAX: u64 = 64 * MIB as u64;
 
-/// One flush and one compaction: on two cores more would compete with the shards.
+/// RocksDB runs one flush and one compaction at a time: on two cores, more jobs would compete with the shards.
 const BACKGROUND_JOBS: i32 = 2;
 
 /// Tables are synced in consecutive pieces of this size: a sync of the log waits for one piece, not for a whole table
 /// (decision 63).
 const BYTES_PER_SYNC: u64 = 128 * 1024;
 
-/// RocksDB's diagnostic log: a few megabytes suffice.
+/// The size limit of RocksDB's diagnostic log: a few megabytes suffice.
 const INFO_LOG_BYTES_MAX: usize = 4 * MIB;
 const INFO_LOGS_KEPT: usize = 4;
 
 /// Open files other than tables.
 const FILES_BESIDE_TABLES: u32 = 48;
 
-/// RocksDB's minimum.
+/// The lowest limit of open tables that RocksDB accepts.
 const OPEN_TABLES_MIN: u32 = 20;
 
 /// The options of the whole database. With `chains_logs` each log records the end of the previous log, and recovery
-/// stops if that end is missing. Otherwise it continues after the gap (`findings/rocksdb-recovers-behind-a-gap.sh`).
+/// stops if that end is missing. Otherwise recovery skips the gap (`findings/rocksdb-recovers-behind-a-gap.sh`).
 pub(crate) fn database(chains_logs: bool, preallocates: bool) -> Result<Options, rocksdb::Error> {
-    // The bindings have no methods for these options. The strict option makes each piece of a table wait for the
-    // previous piece. Writes recovered from the log are flushed at startup: replies count them as synced.
+    // The bindings have no methods for these options. With the strict option, syncing a piece of a table waits for the
+    // previous piece. Writes recovered from the log are flushed at startup, as the store reports them as synced.
     let named = format!(
         "strict_bytes_per_sync=true;avoid_flush_during_recovery=false;track_and_verify_wals={chains_logs};allow_fallocate={preallocates}"
     );
@@ -97,7 +97,7 @@ pub(crate) fn database(chains_logs: bool, preallocates: bool) -> Result<Options,
     options.set_max_background_jobs(BACKGROUND_JOBS);
     options.set_bytes_per_sync(BYTES_PER_SYNC);
     options.set_writable_file_max_buffer_size(BYTES_PER_SYNC);
-    // Otherwise the last reader of an old memtable or file frees it, and that reader may be a shard.
+    // Free old memtables and files in the background. Otherwise their last reader, possibly a shard, would block.
     options.set_avoid_unnecessary_blocking_io(true);
     options.set_max_log_file_size(INFO_LOG_BYTES_MAX);
     options.set_keep_log_file_num(INFO_LOGS_KEPT);
@@ -106,8 +106,8 @@ pub(crate) fn database(chains_logs: bool, preallocates: bool) -> Result<Options,
     Ok(options)
 }
 
-/// Sets the files that RocksDB may keep open. Without a limit it never closes one, and keeps the filters
-/// and indexes of all in memory.
+/// Sets how many files RocksDB may keep open. Without a limit, RocksDB never closes a table, and keeps the filters and
+/// indexes of all tables in memory.
 pub(crate) fn bound_open_files(options: &mut Options, open_files_max: Option<u32>) {
     let Some(files) = open_files_max else {
         return;
@@ -126,7 +126,7 @@ pub(crate) fn families(families: &[Family], resources: Resources) -> Vec<ColumnF
         let memtable_bytes = memtable_bytes(*family, resources.memtable_bytes);
         let mut options = family_options(memtable_bytes, &cache);
         match family {
-            // A delivered hint leaves a RocksDB tombstone, which every pull reads until a compaction drops it.
+            // A delivered hint leaves a RocksDB tombstone, which slows hint scans until a compaction drops it.
             Family::Hints => options.add_compact_on_deletion_collector_factory(128, 64, 0.5),
             Family::Trees => tune_for_leaves(&mut options, &cache),
             Family::Objects => divide_memtable(&mut options, memtable_bytes),
@@ -152,14 +152,14 @@ fn family_options(memtable_bytes: usize, cache: &Cache) -> Options {
     options.set_level_zero_file_num_compaction_trigger(WAITING_TABLES);
     options.set_level_zero_slowdown_writes_trigger(SLOWING_TABLES);
     options.set_level_zero_stop_writes_trigger(STOPPING_TABLES);
-    // Nine tenths of the data are in the last level; the upper levels are soon compacted again.
+    // Upper levels are not compressed: they hold a tenth of the data, and are soon compacted again.
     options.set_compression_type(DBCompressionType::None);
     options.set_bottommost_compression_type(DBCompressionType::Lz4);
     options
 }
 
-/// Divides the memtable into small ones that are flushed together: an insert searches a list that fits the processor's
-/// cache, and the tables stay as large.
+/// Divides the memtable into small pieces that are flushed together. An insert then searches a skip list that fits the
+/// CPU cache, while the flushed tables keep their size.
 fn divide_memtable(options: &mut Options, bytes: usize) {
     let pieces = bytes.div_ceil(MEMTABLE_PIECE_BYTES).max(1);
     options.set_write_buffer_size(bytes / pieces);
@@ -167,9 +167,9 @@ fn divide_memtable(options: &mut Options, bytes: usize) {
     options.set_max_write_buffer_number(MEMTABLES_MAX * pieces as i32);
 }
 
-/// Every record writes a Merkle leaf, and leaves are read only at startup, so an insert only appends, and the flush
-/// sorts. In a sorted memtable, inserting the leaf costs as much as inserting the record. Hashes don't compress, and
-/// leaves have no point lookups.
+/// Tunes the Merkle leaves' family. Every record write updates a leaf, but leaves are read only at startup, so inserts
+/// only append and the flush sorts; in a sorted memtable a leaf insert costs as much as the record insert. Leaves need
+/// no compression (they are hashes) and no point lookups.
 fn tune_for_leaves(options: &mut Options, cache: &Cache) {
     let mut table = BlockBasedOptions::default();
     table.set_block_cache(cache);
@@ -181,7 +181,7 @@ fn tune_for_leaves(options: &mut Options, cache: &Cache) {
     options.set_bottommost_compression_type(DBCompressionType::None);
 }
 
-/// A compaction that drops all removals: by default a table that overlaps no other is only moved.
+/// Options for a compaction that drops all removals. By default RocksDB only moves a table that overlaps no other.
 pub(crate) fn compaction() -> CompactOptions {
     let mut options = CompactOptions::default();
     options.set_exclusive_manual_compaction(false);
@@ -196,21 +196,21 @@ pub(crate) fn unsynced() -> WriteOptions {
     options
 }
 
-/// Reads only from memory: filters and indexes are always there, blocks if they are cached.
+/// Options to read only from memory, which holds all filters and indexes, and the cached blocks.
 pub(crate) fn from_memory() -> ReadOptions {
     let mut options = ReadOptions::default();
     options.set_read_tier(ReadTier::BlockCache);
     options
 }
 
-/// Reads without keeping the block. Replicas cache records, and clients seldom read their neighbours (decision 67).
+/// Options to read without caching the block: replicas cache records, and adjacent keys are seldom read (decision 67).
 pub(crate) fn uncached() -> ReadOptions {
     let mut options = ReadOptions::default();
     options.fill_cache(false);
     options
 }
 
-/// Reads a range once: it must not push hot blocks out of the cache.
+/// Options for a one-time range scan, which must not evict hot blocks from the cache.
 pub(crate) fn range(until: &[u8]) -> ReadOptions {
     let mut options = uncached();
     options.set_iterate_upper_bound(until);

@@ -11,22 +11,22 @@ use crate::version::ConflictRule;
 /// The policy of one bucket. Its n, conflict rule and durability never change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Bucket {
-    /// The id, minted at creation; records carry it.
+    /// The bucket's id, assigned at creation. Records carry the id.
     pub id: BucketId,
-    /// The name for clients.
+    /// The name by which clients address the bucket.
     pub name: String,
-    /// The replication factor: owners of each record. In a cluster with fewer members, every member owns every record,
-    /// and quorums are capped at their number.
+    /// The replication factor: the number of owners of each record. In a cluster with fewer members, every member owns
+    /// every record, and quorums are capped at the number of members.
     pub n: u8,
-    /// The owners that must reply to a read.
+    /// The consistency level of reads: how many owners must reply.
     pub r: QuorumKind,
-    /// The owners that must acknowledge a write.
+    /// The consistency level of writes: how many owners must acknowledge.
     pub w: QuorumKind,
     /// The replies to a read that must come from owners, not fallbacks.
     pub pr: u8,
     /// The acknowledgements of a write that must come from owners, not fallbacks.
     pub pw: u8,
-    /// The acknowledgements of a write that must be synced; a synced bucket syncs all.
+    /// How many acknowledgements of a write must be synced to disk. In a synced bucket, all are synced.
     pub dw: u8,
     /// Strict quorum: only owners count, and no fallbacks.
     pub strict: bool,
@@ -46,10 +46,10 @@ pub struct Bucket {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum BucketDurability {
-    /// W owners have synced it to disk.
+    /// W owners have synced the write to disk.
     Synced,
-    /// W owners have passed it to their kernels: a power cut of all of them within the group commit
-    /// interval can lose it.
+    /// W owners have passed the write to their kernels. The write can be lost if all these owners lose power within the
+    /// group commit interval.
     Buffered,
 }
 
@@ -63,7 +63,7 @@ impl BucketDurability {
 impl Bucket {
     /// The bucket that every cluster has.
     ///
-    /// It has three owners as soon as there are three members, so a cluster may begin with one.
+    /// The bucket gets three owners per key once the cluster has three members, so a cluster may begin with one node.
     pub fn default_bucket(n: u8) -> Self {
         Self {
             id: BucketId(0),
@@ -83,7 +83,7 @@ impl Bucket {
         }
     }
 
-    /// Whether both are equal except for their ids.
+    /// Whether two buckets are equal except for their ids.
     pub fn is_policy_of(&self, other: &Self) -> bool {
         let id = self.id;
         *self
@@ -141,7 +141,7 @@ impl Bucket {
 
     /// The quorum of one request among `owners` owners: the bucket's values with the request's overrides.
     ///
-    /// The bucket's own values shrink with the cluster. A request that names more copies than there can be is refused.
+    /// The bucket's levels are capped at `owners`. A request that asks for more replicas than can exist is refused.
     pub fn quorum(&self, options: &QuorumOptions, owners: u8) -> Result<Quorum, RequestError> {
         let n = self.n.min(owners);
         let pick = |name: &str, asked: u8, own: u8| match asked {
@@ -171,8 +171,8 @@ impl Bucket {
         })
     }
 
-    /// Whether only owners count. A bucket that refuses conflicts is always strict: a fallback does not
-    /// know whether a key exists. So is one that counts by zone.
+    /// Whether only owners count for a quorum. A bucket that counts by zone is always strict. A bucket that refuses
+    /// conflicts is always strict too, because a fallback does not know whether a key exists.
     pub fn is_strict(&self) -> bool {
         let by_zone = self.r.is_by_zone() && self.w.is_by_zone();
         self.strict || by_zone || self.conflict == ConflictRule::Refuse
@@ -188,24 +188,24 @@ fn check_range(name: &'static str, value: u32, limit: u32) -> Result<(), BucketE
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BucketError {
-    /// The name is empty, too long, or has other characters.
+    /// The name is empty, too long, or has invalid characters.
     #[error("invalid bucket name {name:?}: use 1 to 64 letters, digits, '-', '_' or '.'")]
     Name { name: String },
-    /// More owners than members.
+    /// The replication factor is zero, or too large for the cluster.
     #[error("n = {n} is outside 1 to {most}: the number of members, or 3 if there are fewer")]
     N {
         n: u8,
         /// The largest valid value.
         most: u8,
     },
-    /// A quorum value over n, or an invalid zero.
+    /// A consistency level is over n, or is zero where zero is invalid.
     #[error("{name} = {wanted} does not fit n = {n}")]
     Quorum {
         name: &'static str,
         wanted: u8,
         n: u8,
     },
-    /// A limit over its ceiling.
+    /// A limit of the bucket is over the largest allowed value.
     #[error("{name} = {value} is outside 1 to {limit}")]
     Limit {
         name: &'static str,

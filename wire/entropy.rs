@@ -1,4 +1,4 @@
-//! Randomness in the core: always an argument.
+//! Random numbers, which the core always receives as an argument.
 
 /// Source of random numbers: the operating system in production, a seeded generator in the simulation.
 pub trait Entropy {

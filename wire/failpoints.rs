@@ -1,7 +1,7 @@
-//! Failpoints: bugs that tests plant to see that the checks notice them.
+//! Failpoints: deliberate bugs that tests switch on, to prove that the tests catch them.
 //!
-//! Only the feature `failpoints` compiles them. No default build has it, and a release build of the
-//! server refuses it. The bug is chosen at run time, so that one build serves all tests.
+//! Planted bugs are compiled only with the feature `failpoints`, which is off by default and refused in a release build
+//! of the server. The bug is chosen at run time, so that one build serves all tests.
 
 /// Whether this build has failpoints.
 pub const ENABLED: bool = cfg!(feature = "failpoints");
@@ -10,15 +10,15 @@ pub const ENABLED: bool = cfg!(feature = "failpoints");
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum PlantedBug {
-    /// A replica acknowledges a record that it has only queued.
+    /// A replica acknowledges a record that is only queued for the store.
     AcknowledgeBeforeWrite = 1,
     /// A replica looks for a record in the store and ignores queued writes.
     SkipTheOverlay = 2,
-    /// A shard mints under the origin of its last incarnation.
+    /// A restarted shard issues dots under the origin that it used before the restart.
     ReuseAnOrigin = 3,
-    /// The committer reports a batch as synced that it has only written.
+    /// The committer reports a batch as synced without syncing the batch.
     SkipTheSync = 4,
-    /// A merge keeps its own values and drops those that are concurrent with them.
+    /// A merge keeps the local values of a record and drops their incoming siblings.
     DropASibling = 5,
     /// The last writer wins in a siblings bucket.
     LastWriterWins = 6,
@@ -30,21 +30,21 @@ pub enum PlantedBug {
     ForgetTheRequestId = 9,
     /// A restarted coordinator reuses the operation ids of its last incarnation.
     ReuseOperationIds = 10,
-    /// A read replies before its values are on W owners.
+    /// A read replies before read repair has stored the returned values on W owners.
     AnswerBeforeTheRepair = 11,
-    /// A replica accepts any record in place of a corrupt one, and is back in the quorum.
+    /// A replica replaces a corrupt record with any incoming record, and counts for the key's quorums again.
     TakeAnythingForACorrupt = 12,
     /// A corrupt record is never repaired.
     LeaveTheCorrupt = 13,
-    /// A shard that found a corrupt record keeps the origin whose dots it may have lost, and claims to know them.
+    /// A shard keeps its origin after finding a corrupt record, and so claims dots that the shard may have lost.
     ClaimForgottenDots = 14,
     /// An owner that is found stale after the reply to the client gets no repair.
     DropTheLateRepair = 15,
-    /// Requests are accepted however many are in flight.
+    /// A coordinator accepts requests without a limit on the number in flight.
     RefuseNothing = 16,
-    /// A second live process with a node's id is accepted.
+    /// A node admits a second live process that has the same node id as a peer.
     AdmitTheSecond = 17,
-    /// A last-writer-wins write is stamped by the clock alone, whatever its context covers.
+    /// A last-writer-wins write is stamped by the clock alone, ignoring the stamp in the write's context.
     StampByTheClockAlone = 18,
     /// The lower stamp wins in a last-writer-wins bucket.
     KeepTheLowerStamp = 19,
@@ -52,17 +52,17 @@ pub enum PlantedBug {
     TakeNoCredits = 20,
     /// Replica requests and forwarded requests share the credits of a peer.
     OneBudgetForAll = 21,
-    /// A replica acknowledges a record of a buffered bucket that it has only queued.
+    /// In a buffered bucket, a replica acknowledges a record that is only queued for the store.
     AcknowledgeUnbuffered = 22,
-    /// A buffered bucket syncs no copy, whatever a write requests.
+    /// A buffered bucket syncs no replica to disk, even if a write sets `dw`.
     SyncNoCopy = 23,
     /// A restarted replica keeps the queue of its last incarnation.
     KeepTheQueue = 24,
-    /// The session of a client that died in the middle of a request waits for it for ever.
+    /// A session waits for ever for a client that died in the middle of a request.
     WaitForTheDead = 25,
     /// A listing asks one owner of each partition, whatever r is.
     ListOneOwner = 26,
-    /// The page after a full one starts after the partition in which that ended.
+    /// After a full page, a listing skips the rest of the partition in which the page ended.
     SkipBehindAFullPage = 27,
     /// The outcomes of a batch are sent in the order of their arrival.
     AnswerABatchAsItComes = 28,
@@ -70,9 +70,9 @@ pub enum PlantedBug {
     ListOtherBuckets = 29,
     /// A page of a listing has one key more than its limit.
     OverfillAPage = 30,
-    /// A page of a listing reports the partition after the incomplete one as incomplete.
+    /// A page of a listing reports the wrong partition as incomplete: the partition after the right one.
     MissThePartition = 31,
-    /// A client waits for a reply for as long as its connection lasts.
+    /// A client ignores its timeout, and waits for a reply for as long as the connection lasts.
     WaitForTheAnswer = 32,
     /// A client draws its request ids from a small range.
     DrawFromTooFewIds = 33,
@@ -80,137 +80,137 @@ pub enum PlantedBug {
     ForgetTheCovered = 34,
     /// Losing values stay beside the winner in a last-writer-wins bucket.
     KeepTheLosers = 35,
-    /// A merge gives the versions that it adds a new stamp.
+    /// A merge gives a new stamp to each version that is added to the record.
     StampAMerge = 36,
     /// A page of a listing starts with the last key of the page before.
     BeginWithTheLastKey = 37,
-    /// A repeated write that its coordinator knows gets its reply at once.
+    /// A coordinator that recognizes a retried write replies at once, without waiting for a quorum.
     AnswerARepeatAtOnce = 38,
-    /// A delete mints no dot, so that its context is that of the read before it.
+    /// A delete gets no dot, so its reply has the same context as the preceding read.
     MintNoDotForADelete = 39,
     /// A merge drops the dedup ids of both records.
     ForgetDedupIdsAtAMerge = 40,
-    /// A merge keeps one dot of a write that has several, and treats the others as replaced.
+    /// If a retried write has several dots, a merge keeps one dot and treats the other dots as superseded.
     DropAliasesAtAMerge = 41,
-    /// A last-writer-wins delete is stamped like a put, whatever its context covers.
+    /// A last-writer-wins delete is stamped like a put, ignoring the values that the delete's context covers.
     StampADeleteLikeAPut = 42,
     /// A blind put in a bucket that refuses conflicts checks only its coordinator's record.
     PutBlindWithoutARead = 43,
     /// A replica acknowledges a hint that it has not recorded.
     ForgetAHint = 44,
-    /// An owner and the fallback that stands in for it count as two.
+    /// An owner and its fallback count as two replicas for a quorum.
     CountAFallbackTwice = 45,
-    /// A fallback counts where owners are required.
+    /// A fallback counts for a quorum that requires owners.
     CountAFallbackAsOwner = 46,
     /// A fallback acknowledges a record without a hint for its owner.
     StandInWithoutAHint = 47,
     /// A hint is removed although its record has changed since the delivery.
     RemoveAnyHint = 48,
-    /// A fallback that has handed off a record keeps the origin of its dots.
+    /// A fallback keeps its origin after handing off a record with dots of that origin.
     KeepTheOriginOfAReleased = 49,
     /// A member list drops removed members, and an outdated list brings them back.
     DropATombstone = 50,
-    /// A restarted node delivers none of the hints that it has recorded before.
+    /// A restarted node delivers none of the hints that were recorded before the restart.
     ForgetHintsAtARestart = 51,
     /// A peer that was down once is never asked again.
     NeverForgive = 52,
-    /// A record is written without the leaf of its tree.
+    /// A record is written without updating its Merkle tree leaf.
     LeaveOutTheLeaves = 53,
-    /// A context has a later stamp than the value that it comes with.
+    /// A reply's context has a later stamp than the value in the same reply.
     AnswerALaterStamp = 54,
     /// An anti-entropy exchange skips the last child of each tree node.
     OverlookTheLastChild = 55,
-    /// A node joins the clock of a peer before it has the peer's records.
+    /// A node merges a peer's slice clock before receiving the peer's records.
     JoinTheClockFirst = 56,
-    /// A slice that has lost a record keeps its clock.
+    /// A node keeps the clock of a slice after losing a record of the slice.
     KeepTheClockOfALost = 57,
-    /// A clock counts own writes that no store has yet.
+    /// A slice clock covers the node's own writes before any store has written them.
     CountTheUnwritten = 58,
-    /// A node joins the clock of a peer that could not read all its records.
+    /// A node merges the slice clock of a peer that could not read all its records.
     JoinWhatWasUnreadable = 59,
     /// A tombstone is purged after a fixed time, even if an owner has not seen the delete.
     ForgetByTime = 60,
     /// The floor of a slice omits an owner that is down.
     ForgetWithoutTheAway = 61,
-    /// A store that has lost its data replies that it has no record.
+    /// A node that has lost its data replies "not found" to reads.
     ReadTheEmpty = 62,
-    /// An origin is closed though a shard draws from it.
+    /// An origin is closed although a shard still issues dots under that origin.
     CloseWhatIsInUse = 63,
-    /// An origin is closed while a fallback that may have one of its writes is down.
+    /// An origin is closed while a fallback that may hold a write of that origin is down.
     CloseWithoutTheAway = 64,
-    /// A record is pruned of the counters of superseded writes that other owners may still have.
+    /// Pruning removes the counters of superseded writes that other owners may still hold.
     SettleAboveTheFloor = 65,
     /// A store that was restored from an old copy replies to reads at once.
     TrustTheRestored = 66,
     /// Reads switch to the new owners of a slice before its transfer is complete.
     ReadBeforeTheCopy = 67,
-    /// A node removes records for former owners without a copy on the current ones.
+    /// A node deletes records held for former owners, without first copying the records to the current owners.
     RetireByTheLayout = 68,
-    /// A write needs no quorum of the old owners while they still serve reads.
+    /// During a rebalance, a write skips the quorum of the old owners although the old owners still serve reads.
     WriteToTheNewAlone = 69,
-    /// A replica counts for operations that began under an earlier layout.
+    /// A replica counts for the quorum of an operation that began under an earlier layout.
     CountTheLate = 70,
     /// A voter agrees to two layouts for one epoch.
     CommitTwice = 71,
     /// A slice clock claims writes whose records the node has handed off and removed.
     KeepTheClockOfAReleased = 72,
-    /// An exchange treats records that the peer holds back as purged.
+    /// An exchange treats records as purged when the peer has only left them out of its reply.
     TakeTheHeldBackForGone = 73,
     /// A force-removed member is admitted when it comes back.
     AdmitTheLost = 74,
     /// Requests need a quorum of the old owners, force-removed ones included.
     CountTheLost = 75,
-    /// A quorum of each zone is a majority of all owners, wherever they are.
+    /// The consistency level `each` is met by a majority of all owners, regardless of their zones.
     CountZonesTogether = 76,
-    /// A superseded write leaves no dedup id, though other attempts of it may exist.
+    /// A superseded write leaves no dedup id, although retries of the write may still arrive.
     DropDedupIdsAtOnce = 77,
-    /// A record is taken however long it was in flight, though its origin may be closed by now.
+    /// A replica stores a record that was in flight for too long, although the record's origin may be closed.
     CloseWithoutTheFence = 78,
-    /// A node joins the clock that its peer has at the end of an exchange.
+    /// A node merges the peer's slice clock from the end of an exchange, instead of the clock from the start.
     JoinTheClockOfTheEnd = 79,
-    /// An exchange keeps a value that the peer has processed and lacks.
+    /// An exchange keeps a local value that the peer has already seen and superseded.
     KeepTheCovered = 80,
     /// The scrub removes no dedup ids.
     KeepTheDedupIds = 81,
-    /// A pull names a node of a tree together with its ancestor.
+    /// An anti-entropy pull names a Merkle tree node together with that tree node's ancestor.
     PullOverlappingNodes = 82,
-    /// A pull ends with its first reply, though the reply has a cursor.
+    /// An anti-entropy pull ends after the first reply, although the reply has a cursor to further records.
     LoseTheCursor = 83,
-    /// The context of a read in a buffered bucket names first attempts by their dots alone.
+    /// In a buffered bucket, a read's context omits the request ids of writes that were not retried.
     NameNoUnsyncedId = 84,
-    /// A peer that rebuilds gets no record that is only queued.
+    /// A node does not send a rebuilding peer the records that are still queued for the store.
     RebuildWithoutTheQueued = 85,
-    /// A rebuilding store whose records are only queued tells its peers that it is empty.
+    /// A rebuilding node tells its peers that its store is empty, although records are queued for the store.
     CallTheQueuedEmpty = 86,
     /// A rebuild waits for an owner that an operator has removed.
     WaitForTheRemoved = 87,
-    /// Cleanup drains no slice after one that it can't read.
+    /// Cleanup stops at an unreadable slice, and does not drain the remaining slices.
     StopAtTheDamaged = 88,
-    /// The context of a put covers the obsolete dots of other clients, without what their writes have replaced.
+    /// A put's context covers superseded dots of other clients, but not the values that those writes replaced.
     CoverTheWritesOfOthers = 89,
-    /// A forwarded write is coordinated however long it was in flight.
+    /// A coordinator accepts a forwarded write that was in flight for too long.
     TakeALateForward = 90,
-    /// A copy of a store that another one has replaced since replies to reads at once.
+    /// An old copy of a store serves reads at once, although another store has replaced the copy since.
     TrustAReplacedStore = 91,
-    /// A replica replies `Same` to a read with the sum of a leaf, whatever its own sum is.
+    /// A replica replies `Same` to every read that carries a Merkle leaf hash, even if the local hash differs.
     ConfirmAnyLeaf = 92,
-    /// A merge discards the version of a closed origin, and keeps the history that replaces a live value.
+    /// A merge discards a version from a closed origin, but lets that version's history supersede a live value.
     TrustAClosedOrigin = 93,
-    /// A store that has lost records with its logs keeps the clocks that cover them.
+    /// A store that has lost its write-ahead logs keeps the slice clocks that cover the lost records.
     KeepClocksWithoutLogs = 94,
-    /// Later writes evict the id of a retried write like any other.
+    /// Later writes evict the dedup id of a retried write as if the write had not been retried.
     EvictRetriedDedupIds = 95,
-    /// The context of a read of a minority lacks the ids of its values.
+    /// The context of a read from a minority of the owners lacks the request ids of the returned values.
     NameNoIdAfterAWeakRead = 96,
     /// A layout change continues although its new owners were removed before their transfers completed.
     SettleOnTheLost = 97,
     /// A node takes puts and transfers however full its disk is.
     IgnoreAFullDisk = 98,
-    /// A coordinator stamps an attempt when it arrives, whatever its client has issued.
+    /// A coordinator stamps a write on arrival, ignoring the stamp from the client.
     StampOnArrival = 99,
-    /// A node stamps by its clock although no majority has verified it.
+    /// A node stamps writes by its own clock although no majority of the members has verified that clock.
     TrustALoneClock = 100,
-    /// A put is acknowledged although it has lost to a stored stamp.
+    /// A last-writer-wins put is acknowledged although a stored value has a later stamp.
     AcknowledgeAnOutrankedPut = 101,
     /// An exchange continues after a layout change, and joins its clocks.
     OutliveTheLayout = 102,
@@ -369,7 +369,7 @@ mod switched {
         static REPAIRS_READS: Cell<bool> = const { Cell::new(true) };
     }
 
-    /// Switches read repair on or off for all nodes on this thread: a simulated cluster has its own.
+    /// Switches read repair on or off for all nodes on this thread. Each simulated cluster has its own thread.
     pub fn switch_read_repair(on: bool) {
         REPAIRS_READS.set(on);
     }

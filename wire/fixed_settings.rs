@@ -1,9 +1,8 @@
 //! Settings that are fixed when a cluster is created, and the same on every node.
 //!
-//! They decide the partition and the owners of a key. A node with other values would look for its
-//! records in the wrong places, and so lose them without an error. Therefore each store records them
-//! when it is created, and nodes compare them in the handshake. Member addresses are not among them:
-//! they may change.
+//! The fixed settings decide the partition and the owners of a key. A node with other values would look for its records
+//! in the wrong places, and lose the records without an error. Therefore each new store saves the settings, and nodes
+//! compare the settings in the handshake. Member addresses are not fixed, and may change.
 
 use std::fmt;
 
@@ -39,7 +38,7 @@ impl FixedSettings {
         decode(Kind(0), stored)
     }
 
-    /// Compares the settings of a store or a cluster with those of a node that wants to use it.
+    /// Compares the settings of a store or a cluster with the settings of a node that wants to use or join it.
     pub fn check(&self, wanted: &Self) -> Result<(), SettingConflict> {
         if self.partitions != wanted.partitions {
             let (found, wanted) = (self.partitions, wanted.partitions);
@@ -63,25 +62,25 @@ pub enum SettingConflict {
     /// The number of partitions.
     #[error("ring.partitions = {found}, not {wanted}")]
     Partitions {
-        /// Value of the store or the cluster.
+        /// The value that the store or the cluster has.
         found: u32,
-        /// Value of this node.
+        /// The value that this node has.
         wanted: u32,
     },
     /// The ids of the members.
     #[error("cluster.members with the ids {}, not {}", Ids(found), Ids(wanted))]
     Members {
-        /// Value of the store or the cluster.
+        /// The value that the store or the cluster has.
         found: Vec<NodeId>,
-        /// Value of this node.
+        /// The value that this node has.
         wanted: Vec<NodeId>,
     },
     /// The secret, as digests.
     #[error("a cluster.secret with the digest {found}, not {wanted}")]
     Secret {
-        /// Value of the store or the cluster.
+        /// The value that the store or the cluster has.
         found: SecretDigest,
-        /// Value of this node.
+        /// The value that this node has.
         wanted: SecretDigest,
     },
 }

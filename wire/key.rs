@@ -1,15 +1,15 @@
 //! Key hashing: maps bucket and key to a partition.
 //!
-//! The hash is xxh3 (64 bits, seed 0) over the bucket id as four big-endian bytes and then
-//! the key; the partition is the top bits of the hash. Both are fixed for ever, since they decide the
-//! partition of every record. Test vectors are at the end of this file and in `docs/PROTOCOL.md`.
+//! The hash is xxh3 (64 bits, seed 0) over the bucket id as four big-endian bytes and then the key; the partition is
+//! the top bits of the hash. Neither rule may ever change, since the rules decide the partition of every record. Test
+//! vectors are at the end of this file and in `docs/PROTOCOL.md`.
 
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
 use crate::node::ShardId;
 
-/// Number that a bucket gets when it is created; records carry it instead of the name.
+/// The number that a bucket gets at creation. Records carry this number instead of the bucket's name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct BucketId(pub u32);
@@ -18,15 +18,15 @@ pub struct BucketId(pub u32);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct KeyHash(pub u64);
 
-/// One of Q equal parts of the hash space.
+/// The number of a partition: one of the equal ranges of the hash space (Q in the Dynamo paper).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct PartitionId(pub u16);
 
 const BUCKET_LEN: usize = 4;
 
-/// Length up to which bucket and key are hashed in one piece: the state of the streaming hash is half a
-/// kilobyte to clear.
+/// Bucket id and key are hashed in one call up to this length, because the streaming hasher first has to clear half a
+/// kilobyte of state.
 const SHORT_LEN: usize = 128;
 
 impl KeyHash {
@@ -51,7 +51,7 @@ impl KeyHash {
         Self(hasher.digest())
     }
 
-    /// The partition of the hash, out of `2^partition_bits` equal ones.
+    /// The partition that contains the hash, in a ring of `2^partition_bits` partitions.
     pub fn partition(self, partition_bits: u8) -> PartitionId {
         if partition_bits == 0 {
             return PartitionId(0);

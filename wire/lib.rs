@@ -1,6 +1,6 @@
 //! The protocol that Cartwheel's clients and nodes share: frames, client messages, and their types and limits.
 //!
-//! The core re-exports each module under the same name. `docs/PROTOCOL.md` describes the bytes.
+//! The core crate re-exports each module under the same name. `docs/PROTOCOL.md` describes the wire format.
 
 pub mod bucket;
 pub mod counters;

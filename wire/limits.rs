@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// The longest key by default: DynamoDB's and S3's, and small enough for an index block.
+/// The default key length limit: the same as in DynamoDB and S3, and small enough for an index block.
 pub const KEY_LEN_MAX: u32 = 1024;
 
 /// The longest key a bucket may allow.
@@ -11,26 +11,26 @@ pub const KEY_LEN_CEILING: u32 = 16 * 1024;
 /// The largest value by default; the paper's objects are "usually less than 1 MB" (2.3).
 pub const VALUE_LEN_MAX: u32 = 1024 * 1024;
 
-/// The largest value a bucket may allow: it must fit a record together with its siblings.
+/// The largest value a bucket may allow: a value must fit into one record together with its siblings.
 pub const VALUE_LEN_CEILING: u32 = 8 * 1024 * 1024;
 
-/// The most siblings a put may leave, by default: Riak's limit.
+/// The default limit of siblings after a put, the same as in Riak.
 pub const SIBLINGS_MAX: u32 = 100;
 
 /// The most siblings a bucket may allow.
 pub const SIBLINGS_CEILING: u32 = 1000;
 
-/// The largest record a put may leave; merges may exceed it.
+/// The largest size of a record after a put. Merges between replicas may exceed this limit.
 pub const RECORD_LEN_MAX: usize = 16 * 1024 * 1024;
 
-/// The largest record that moves between nodes: a merge of full records from the most owners, plus one more for dots
-/// and counters. Each owner takes puts until its own record is full, whatever the other owners hold, and a value that
-/// it has minted is live elsewhere only if it is live in its own record. So n owners make at most n full records, in
-/// any order of merges. Only an owner that has lost its record takes as much again.
+/// The largest record sent between nodes: `N_MAX` full records merged, plus one record's size for dots and counters.
+/// Each owner accepts puts until its own record is full, whatever the other owners hold. A value is live elsewhere only
+/// if the value is live on the owner that coordinated it. Merging the records of n owners, in any order, therefore
+/// gives at most n full records. Only an owner that has lost its record can add another full record.
 pub const RECORD_LEN_CEILING: usize = (N_MAX as usize + 1) * RECORD_LEN_MAX;
 
-/// Content type and metadata of one value together, with two bytes for each pair: S3's limit
-/// for user metadata.
+/// The most bytes of a value's content type and metadata together, counting two extra bytes per metadata pair. S3 has
+/// the same limit for user metadata.
 pub const ATTRIBUTES_LEN_MAX: usize = 2 * 1024;
 
 /// The longest bucket name.
@@ -42,10 +42,10 @@ pub const N_MAX: u8 = 15;
 /// The default replication factor: the paper's common choice (6.1).
 pub const N_DEFAULT: u8 = 3;
 
-/// The longest encoded context: a thousand origins; more means that no client ever read the key.
+/// The longest encoded context: enough for a thousand origins, which only a key that no client ever reads exceeds.
 pub const CONTEXT_LEN_MAX: usize = 64 * 1024;
 
-/// The format byte and the seal of a context that is not empty.
+/// The shortest non-empty context: a format byte and a signature.
 pub const CONTEXT_LEN_MIN: usize = 17;
 
 /// The most items of a client's batch.
@@ -54,42 +54,42 @@ pub const BATCH_ITEMS_MAX: usize = 1024;
 /// The longest name of a client, in bytes.
 pub const CLIENT_NAME_LEN_MAX: usize = 255;
 
-/// The longest first frame of a connection: a name of 255 bytes, and credentials long enough for a
-/// token. A connection gets no more memory than that before the handshake.
+/// The longest first frame of a connection: enough for a client name of 255 bytes, and a token as credentials. Before
+/// the handshake, a connection gets no more memory than this limit.
 pub const HELLO_FRAME_LEN_MAX: u32 = 4 * 1024;
 
-/// The longest frame accepted from a client: a value of the ceiling, its key and context.
+/// The longest frame accepted from a client: enough for the largest allowed value with its key and context.
 pub const CLIENT_FRAME_LEN_MAX: u32 = 10 * 1024 * 1024;
 
-/// The most bytes of values in one reply: those of three full records, so that with three owners every
-/// record can be read whole.
+/// The most bytes of values in one reply: the size of three full records, so that with three owners every record can be
+/// read whole.
 pub const ANSWER_VALUES_LEN_MAX: usize = 3 * RECORD_LEN_MAX;
 
-/// The longest frame sent to a client: the most values, the contexts of a whole batch, and an `Explain`. Items of a
-/// batch that would not fit get `AnswerTooLarge`.
+/// The longest frame sent to a client: enough for the values of one reply, the contexts of a whole batch, and an
+/// `Explain`. Items of a batch that would not fit get `AnswerTooLarge`.
 pub const ANSWER_FRAME_LEN_MAX: u32 = 64 * 1024 * 1024;
 
 /// The longest frame between nodes; longer ones are split into chunks.
 pub const CHUNK_LEN: usize = 64 * 1024;
 
-/// The longest message between nodes after its chunks are joined, and the most bytes of chunks that one
-/// link may hold: the largest record with its key.
+/// The longest message between nodes after its chunks are joined, which is the largest record with its key. One link
+/// may also buffer at most this many bytes of chunks.
 pub const MESSAGE_LEN_MAX: usize = RECORD_LEN_CEILING + 1024 * 1024;
 
 /// The most messages whose chunks may arrive interleaved on one link.
 pub const CHUNK_STREAMS_MAX: usize = 8;
 
-/// The most items of a batch between nodes: without a cap, p99 rose to 161 ms.
+/// The most items of a batch between nodes. Without this cap, the p99 latency rose to 161 ms.
 pub const REPLICA_BATCH_ITEMS_MAX: usize = 256;
 
-/// The most bytes of records in a batch between nodes; a larger record goes alone.
+/// The most bytes of records in a batch between nodes; a larger record is sent alone.
 pub const REPLICA_BATCH_LEN_MAX: usize = 48 * 1024;
 
-/// The wait that an overloaded node tells its clients, in milliseconds: a few round trips, since
-/// capacity comes back with each reply.
+/// How long an overloaded node tells its clients to wait before a retry, in milliseconds. A few round trips are enough,
+/// since each reply frees capacity.
 pub const RETRY_AFTER_MS: u32 = 50;
 
-/// The longest deadline of a client's request. A request that holds a slot for longer is a mistake.
+/// The longest timeout of a client's request. A longer timeout is probably a mistake, and would tie up a slot.
 pub const REQUEST_TIMEOUT_MAX: Duration = Duration::from_secs(60);
 
 /// The most requests in flight on one connection before the node stops reading its socket.
@@ -98,54 +98,54 @@ pub const SESSION_REQUESTS_MAX: u32 = 1024;
 /// The most bytes of requests and replies in flight on one connection.
 pub const SESSION_BYTES_MAX: usize = 32 * 1024 * 1024;
 
-/// Bytes of replies that one client has not read, after which large ones are refused: a few records of
-/// full size.
+/// Once a client has this many bytes of unread replies, the node refuses large replies to that client. The limit allows
+/// a few records of full size.
 pub const SESSION_ANSWER_BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// Bytes of replies over [`UNREAD_SHARE_BYTES`] that all clients of a node together have not read, after
-/// which each client with such bytes gets no more large replies.
+/// The node-wide budget for unread replies, counting only each connection's bytes above [`UNREAD_SHARE_BYTES`]. While
+/// the budget is spent, clients above that share get no large replies.
 pub const UNREAD_BYTES_MAX: usize = 512 * 1024 * 1024;
 
-/// Bytes of unread replies that a connection may hold outside that limit: with all connections a
-/// gigabyte.
+/// Bytes of unread replies that each connection may hold outside the node-wide budget. With all connections in use,
+/// these shares add up to a gigabyte.
 pub const UNREAD_SHARE_BYTES: usize = 256 * 1024;
 
-/// Bytes of an unfinished request that a connection may hold outside the node's budget: the size of one
-/// read, so that small requests are never refused for lack of capacity.
+/// Bytes of an unfinished request that a connection may hold outside the node's budget: the size of one socket read, so
+/// that small requests are never refused for lack of capacity.
 pub const UNFINISHED_SHARE_BYTES: usize = 64 * 1024;
 
 /// The most operations in flight in one coordinator.
 pub const OPERATIONS_MAX: usize = 16 * 1024;
 
-/// The longest time by which a reply precedes the sender's deadline: its travel time to the sender, on a busy machine
-/// or from the next data centre.
+/// The most time that a node subtracts from a request's timeout, so that the reply can reach the sender in time, even
+/// on a busy machine or from the next data centre.
 pub const REPLY_TRAVEL_TIME: Duration = Duration::from_millis(10);
 
-/// The divisor that bounds the travel time of a short request: a timeout of 50 ms keeps 45 ms.
+/// At most a request's timeout divided by this is reserved for the reply's travel: 45 ms remain of a 50 ms timeout.
 pub const REPLY_TRAVEL_SHARE: u32 = 10;
 
-/// The time after its deadline in which a forwarded write is still accepted. Two nodes measure its age, and they know
-/// the cluster time only to within half of a round trip.
+/// How long after its deadline a forwarded write is still accepted. The write's age is computed from the clocks of two
+/// nodes, and each node knows the cluster time only to within half a round trip.
 pub const FORWARD_AGE_TOLERANCE: Duration = Duration::from_millis(500);
 
 /// The most bytes held by the operations of one coordinator: values to be written, and records read for
 /// clients that still wait.
 pub const OPERATION_BYTES_MAX: usize = 128 * 1024 * 1024;
 
-/// The most bytes of records that a replica sends in one burst: a thousand requests of a few bytes each
-/// may request as many full records. The first is always sent.
+/// The most bytes of records that a replica sends in one burst, since a thousand tiny requests may ask for a thousand
+/// full records. The first record of a burst is always sent.
 pub const BURST_ANSWER_BYTES_MAX: usize = 128 * 1024 * 1024;
 
-/// The size from which records are read in turns: copying a thousand smaller ones takes a shard some
-/// tens of milliseconds, the longest acceptable delay for other requests.
+/// Records of this size or more are read a few per burst. Copying a thousand smaller records takes a shard some tens of
+/// milliseconds, which is the longest acceptable delay for other requests.
 pub const LARGE_RECORD_LEN: usize = 64 * 1024;
 
-/// Bytes of large records after which a burst postpones the others to the next one: a few milliseconds
-/// of a shard.
+/// After reading this many bytes of large records, a shard postpones further large reads to the next burst. Reading
+/// this much takes a few milliseconds.
 pub const BURST_LARGE_BYTES: usize = 4 * 1024 * 1024;
 
-/// The most keys that a shard remembers as large. Beyond that it clears the list, and reads each of them
-/// once out of turn.
+/// The most keys that a shard remembers as having large records. Beyond this limit the shard clears the list, and the
+/// next read of each of these keys is not postponed.
 pub const LARGE_KEYS_MAX: usize = 1024;
 
 /// Replica requests in flight from one shard to one peer.
@@ -161,172 +161,172 @@ pub const FORWARD_CREDITS: u32 = 4 * 1024;
 /// requests, since a forward carries one value and not a whole record.
 pub const FORWARD_CREDIT_BYTES: usize = 32 * 1024 * 1024;
 
-/// Calls in flight from one node to one peer, and from a peer's connection to this node: Paxos, listings, and every
-/// other single request with one reply.
+/// The most calls in flight from one node to one peer, and from a peer's connection to this node: Paxos, listings, and
+/// every other single request with one reply.
 pub const BACKGROUND_CREDITS: u32 = 64;
 
-/// Hinted records in flight to one owner, unless client load throttles them: enough to share the syncs of its disk, and
-/// few compared with the credits of its clients.
+/// The most hinted records in flight to one owner; client load throttles handoff further. The limit is high enough for
+/// the records to share disk syncs, and low compared with the credits for client requests.
 pub const HANDOFFS_MAX: u16 = 256;
 
-/// The most hints that a node reads at once to count them.
+/// The most hints that one step of a hint scan reads.
 pub const HINT_SCAN_ENTRIES_MAX: usize = 16 * 1024;
 
-/// Bytes of hints after which such a scan ends: listings wait a few milliseconds for the reader.
+/// The most bytes that one step of a hint scan reads, so that listings wait only a few milliseconds for the reader.
 pub const HINT_SCAN_BYTES_MAX: usize = 1024 * 1024;
 
-/// Calls to extensions in flight from one node to one peer, and from a peer's connection to this node: a separate
-/// class, so that a silent extension does not block Paxos.
+/// The most calls to extensions in flight from one node to one peer, and from a peer's connection to this node. These
+/// calls have their own credits, so that a silent extension does not block Paxos.
 pub const EXTENSION_CREDITS: u32 = 64;
 
-/// Dedup ids in one record, and in one context. Beyond that the oldest is dropped: then a superseded or deleted value
-/// may come back, but nothing is lost. Each id costs 8 bytes of every write to its key. In 300 000 random schedules
-/// with retries, a value came back permanently in two with 4 ids, and in none with 8.
+/// The most dedup ids in one record or context. Beyond this limit the oldest id is dropped: a superseded or deleted
+/// value may come back, but no data is lost. Each id adds 8 bytes to every write of its key. In 300 000 random
+/// schedules with retries, a value came back permanently in two schedules with a limit of 4, and in none with 8.
 pub const DEDUP_IDS_MAX: usize = 8;
 
-/// The most dedup ids of retried writes that a record keeps in addition, each until tombstone GC has passed its write.
-/// Each costs 24 bytes of every write to its key.
+/// The most dedup ids of retried writes that a record keeps beyond [`DEDUP_IDS_MAX`]. Each id stays until the GC
+/// watermark has passed its write, and adds 24 bytes to every write of its key.
 pub const RETRIED_DEDUP_IDS_MAX: usize = 256;
 
-/// Finished requests that a shard remembers, so that a retry gets its first reply.
+/// How many finished requests a shard remembers, so that a retry gets the same reply as the original request.
 pub const FINISHED_REQUESTS_MAX: usize = 4096;
 
-/// Corrupt keys that a shard remembers, so that each costs it one origin only. Beyond that it clears the
-/// list: a superfluous origin does no harm.
+/// How many corrupt keys a shard remembers, so that the shard changes its origin only once per corrupt key. Beyond this
+/// limit the shard clears the list: a needless change of origin does no harm.
 pub const CORRUPT_KEYS_MAX: usize = 1024;
 
-/// Counters that a record may keep without being pruned. A restart of all nodes adds one for each owner.
+/// A version vector with at most this many entries is not pruned. A restart of all nodes adds one entry per owner.
 pub const COUNTERS_KEPT_MAX: usize = 16;
 
-/// The node starts that a store remembers, and also the most earlier stores of its node that it remembers.
+/// How many node starts a store remembers, and also how many earlier stores of the same node.
 pub const STARTS_KEPT_MAX: usize = 64;
 
-/// Keys that a shard tracks for pruning. Other keys wait for a free slot.
+/// The most keys that a shard tracks for pruning. Further keys wait for a free slot.
 pub const PRUNING_KEYS_MAX: usize = 1024;
 
-/// Bytes of records that wait for the committer in one shard before more are refused.
+/// The most bytes of records that wait for the committer in one shard. Further writes are refused.
 pub const UNWRITTEN_BYTES_MAX: usize = 256 * 1024 * 1024;
 
-/// Records that one shard loads from disk at once; more are refused, so that no shard ever blocks on the
-/// readers' queue.
+/// The most records that one shard loads from disk at once. Further loads are refused, so that no shard ever blocks on
+/// the queue of the reader threads.
 pub const LOADS_MAX: usize = 512;
 
 /// Bytes of Merkle leaves that a starting shard reads at once: the leaves of ten million keys take seven megabytes.
 pub const LEAF_LOAD_BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// Tree nodes whose children a peer reads at once: their sums take 36 KiB.
+/// The most Merkle tree nodes whose children are read in one request: the children's hashes take 36 KiB.
 pub const TREE_NODES_MAX: usize = 1024;
 
-/// Bytes of records that an owner reads for one anti-entropy request: a tenth of a second of a slow disk.
+/// The most bytes of records that an owner reads for one anti-entropy request: 0.1 seconds on a slow disk.
 pub const COMPARED_BYTES_MAX: usize = 8 * 1024 * 1024;
 
-/// Bytes of fingerprints in an anti-entropy request. A single tree node may exceed the limit.
+/// The most bytes of fingerprints in an anti-entropy request. A request for a single tree node may be longer.
 pub const FINGERPRINTS_LEN_MAX: usize = CHUNK_LEN;
 
-/// Operations that wait for one key to be loaded.
+/// The most operations that wait for one key to be loaded from disk.
 pub const QUEUED_PER_KEY_MAX: usize = 1024;
 
 /// The most links to one peer (rule 11: min(shards, 4)).
 pub const LINKS_PER_PEER_MAX: u16 = 4;
 
-/// The most records that an owner reads for one reply of a listing, with their values: keys of other
-/// buckets are skipped.
+/// The most records that an owner reads, values included, for one reply to a listing. Records of other buckets are read
+/// and skipped.
 pub const RANGE_ENTRIES_MAX: usize = 128;
 
-/// Bytes of records after which such a range ends. The last record may exceed it, so that one range
-/// holds at most this and a record of full size.
+/// A range read of a listing ends after this many bytes of records. The last record may exceed the limit, so a range
+/// holds at most this many bytes plus one record of full size.
 pub const RANGE_BYTES_MAX: usize = 1024 * 1024;
 
-/// Time in which ranges are read for one page of a listing, one after the other: then it ends with the
-/// keys found so far, and a cursor. A tenth of a client's default timeout, so that the last range may
-/// take its time, over slow links too; a client with a timeout under a second gets half of its time. A
-/// bucket in many partitions then has several pages, of which some may be empty.
+/// How long a node keeps reading ranges for one page of a listing, before returning the keys found so far and a cursor.
+/// The time is a tenth of a client's default timeout, so that the last range can finish even over slow links. If the
+/// client's timeout is under a second, the page gets half of the timeout. A listing that can't read all partitions
+/// within this time takes several pages, and some pages may be empty.
 pub const LIST_PAGE_TIME: Duration = Duration::from_millis(500);
 
-/// Time that a listing waits for an owner before it asks another. A healthy owner reads a range in a few
-/// milliseconds, a mebibyte from a slow disk included; a page pays this once for a frozen owner.
+/// How long a listing waits for an owner before asking another owner. A healthy owner reads a range in a few
+/// milliseconds, even a mebibyte from a slow disk. A frozen owner delays each page by this time only once.
 pub const LIST_HEDGE: Duration = Duration::from_millis(100);
 
 /// The most keys in one page of a listing.
 pub const LIST_LIMIT_MAX: u32 = 1000;
 
-/// Time that a client has to send one frame, counted while the node reads: the longest frame at 3
-/// Mbit/s. An unfinished frame holds memory and a connection.
+/// How long a client may take to send one frame, counted only while the node is reading. The time is enough for the
+/// longest frame at 3 Mbit/s. An unfinished frame holds memory and a connection.
 pub const HALF_FRAME_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Connections over the limit of a listener that are still being closed or refused before the next one
-/// is accepted: each takes a moment and a file.
+/// How many connections over a listener's limit may still be closing before the listener stops accepting. Each closing
+/// connection holds a file descriptor for a moment.
 pub const CONNECTIONS_CLOSING_MAX: usize = 64;
 
-/// Connections to the port for nodes, from members and strangers: four links from each of 128 members,
-/// and as many that broke unnoticed.
+/// The most connections to the bridge port, from members and non-members: enough for four links from each of 128
+/// members, and for as many links that broke unnoticed.
 pub const BRIDGE_CONNECTIONS_MAX: usize = 1024;
 
-/// The most entries of the member list: 128 members at a time, and thirty times as many that were removed.
-/// The digest of a full list has 180 KiB.
+/// The most entries of the member list: 128 members at a time, and thirty times as many removed members. The digest of
+/// a full list has 180 KiB.
 pub const MEMBERS_MAX: usize = 4096;
 
-/// Bytes of members in one gossip message: one chunk, so that requests never wait for a long list.
+/// The most bytes of member entries in one gossip message: one chunk, so that a long list never delays requests.
 pub const GOSSIP_LEN_MAX: usize = CHUNK_LEN;
 
-/// Intervals between heartbeats that a node remembers of each member: a minute, so that the suspicion
-/// follows a change of the network within that time.
+/// How many heartbeat intervals the failure detector remembers for each member. The intervals span about a minute, so
+/// the detector adapts to a change of the network within that time.
 pub const BEAT_INTERVALS_MAX: usize = 64;
 
-/// Bytes of requests for unknown buckets that a node holds while it asks its peers: as many as one connection may hold.
-/// Such requests are rare, since a new bucket is announced to all nodes at once.
+/// The most bytes of requests for unknown buckets that a node holds while asking its peers; the same as the limit of
+/// one connection. Such requests are rare, since a new bucket is announced to all nodes at once.
 pub const UNKNOWN_BUCKET_BYTES_MAX: usize = SESSION_BYTES_MAX;
 
-/// Bytes that each such request counts in addition to its key and value.
+/// The bytes charged for each request for an unknown bucket, in addition to the request's key and value.
 pub const UNKNOWN_BUCKET_REQUEST_LEN: usize = 1024;
 
 /// The most buckets of a cluster: every node keeps them all in memory.
 pub const BUCKETS_MAX: usize = 1024;
 
-/// Bytes of records queued for one observer of an extension, in addition to its own limit on their number.
+/// The most bytes of records queued for one observing extension. The extension itself limits the number of records.
 pub const OBSERVED_BYTES_MAX: usize = 32 * 1024 * 1024;
 
 /// The most notices in one batch for an observer of an extension.
 pub const OBSERVED_AT_ONCE_MAX: usize = 256;
 
-/// Requests of one extension in flight on its node: reads and writes of keys, and pages of listings.
-/// Clients come first.
+/// The most data requests that one extension may have in flight on its node: reads, writes and pages of listings. The
+/// limit is low because clients have priority.
 pub const EXTENSION_REQUESTS_MAX: usize = 64;
 
-/// Batches of one extension in the committer: as many as a shard writes in a burst or two.
+/// The most batches of one extension in the committer's queue: about as many as a shard writes in two bursts.
 pub const EXTENSION_WRITES_MAX: usize = 64;
 
-/// The most bytes of keys and values in one batch of an extension: a round of the committer.
+/// The most bytes of keys and values in one batch of an extension: the size of one group commit.
 pub const EXTENSION_BATCH_BYTES_MAX: usize = 4 * 1024 * 1024;
 
-/// The most bytes of keys and values in all batches of one extension in the committer: a few of the
-/// largest, so that the writes of clients wait for no more than that.
+/// The most bytes of keys and values that one extension may have queued in the committer. Client writes therefore wait
+/// behind at most a few full batches of the extension.
 pub const EXTENSION_WRITE_BYTES_MAX: usize = 4 * EXTENSION_BATCH_BYTES_MAX;
 
-/// Requests in flight of one extension on a node: the credits of four peers. A slot is free again when
-/// the handler has ended, even if the sender stopped waiting.
+/// The most requests in flight to one extension on a node, equal to the credits of four peers. A request holds its slot
+/// until the handler has ended, even if the sender has stopped waiting.
 pub const EXTENSION_CALLS_MAX: usize = 256;
 
-/// Encoded bytes of the requests in flight of one extension on a node. The first request always fits.
+/// The most encoded bytes of requests in flight to one extension on a node. The first request always fits.
 pub const EXTENSION_CALL_BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// The delay before an extension restarts after the first failure within its window. Each further
-/// failure doubles it.
+/// The delay before an extension restarts after the first failure within its restart window. Each further failure
+/// doubles the delay.
 pub const EXTENSION_DELAY_MIN: Duration = Duration::from_millis(100);
 
-/// The longest delay: an extension restarts at the latest this long after the cause of its failures has
-/// ended.
+/// The longest delay before an extension restarts. Once the cause of its failures has ended, the extension runs again
+/// within this time.
 pub const EXTENSION_DELAY_MAX: Duration = Duration::from_secs(10);
 
 /// The longest name of a zone: every node keeps the zones of all others.
 pub const ZONE_LEN_MAX: usize = 64;
 
-/// The greatest ratio between the shares of two nodes: more is probably a wrong unit.
+/// The largest capacity of a node, and so the largest ratio of two nodes' shares. More is probably a wrong unit.
 pub const CAPACITY_MAX: u32 = 1_000_000;
 
-/// The layout changes that the history keeps: every node has it in memory, and each layout carries it.
+/// How many layout changes the history keeps. Every node holds the history in memory, and each layout includes it.
 pub const EPOCHS_KEPT_MAX: usize = 50;
 
-/// The epoch numbers that a new lineage skips: more than force-removed members can commit on their own before they
-/// learn of their removal.
+/// How many epoch numbers a new lineage skips. Force-removed members can't commit this many layouts on their own before
+/// they learn of their removal.
 pub const EPOCHS_PER_LINEAGE: u64 = 1_000_000;

@@ -12,7 +12,7 @@ pub enum CursorError {
     /// The checksum or the key is wrong.
     #[error("it is damaged or does not come from a listing")]
     Damaged,
-    /// It belongs to another bucket.
+    /// The cursor belongs to another bucket.
     #[error("it belongs to bucket id {}, not to bucket id {}", .found.0, .wanted.0)]
     OtherBucket {
         /// The bucket that is listed.
@@ -20,7 +20,7 @@ pub enum CursorError {
         /// The bucket of the cursor.
         found: BucketId,
     },
-    /// It belongs to a cluster with more partitions.
+    /// The cursor belongs to a cluster with more partitions.
     #[error("its partition {partition} is out of range: there are {partitions} partitions")]
     NoPartition {
         /// The partition of the cursor.

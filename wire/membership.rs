@@ -4,16 +4,16 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// The state of a member. The order decides between concurrent commands.
+/// The state of a member. Of two concurrent commands, the command with the later variant wins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum MemberState {
-    /// The node has started, and no operator has admitted it yet.
+    /// The node has started, and no operator has admitted the node yet.
     Joining,
-    /// The node is a member, whether it is up or not.
+    /// The node is a member, whether up or down.
     Active,
     /// The node is to be decommissioned.
     Leaving,
-    /// The node is no longer a member. The entry stays, or an outdated list would bring the node back.
+    /// The node is no longer a member. The entry is kept, so that an outdated list can't bring the node back.
     Removed,
 }
 

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// Id of a cluster member; it stays the same when the address changes.
+/// The id of a cluster member. The id stays the same when the member's address changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct NodeId(pub u64);
@@ -15,8 +15,8 @@ impl fmt::Display for NodeId {
     }
 }
 
-/// Random id of a store, minted when it is created, so that a copied or wiped directory is never taken
-/// for the original store.
+/// Random id of a store, generated when the store is created, so that a copied or wiped directory is never taken for
+/// the original store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct StoreId(pub u64);
@@ -27,8 +27,8 @@ impl fmt::Display for StoreId {
     }
 }
 
-/// Random id of one run of a node's process. A second process with the same node id, on a copy of the
-/// store or an empty one, has another.
+/// Random id of one run of a node's process. A second process with the same node id, on a copy of the store or an empty
+/// one, has a different incarnation id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct IncarnationId(pub u64);
@@ -45,7 +45,7 @@ impl ShardId {
     }
 }
 
-/// 128-bit id of a cluster, minted once: nodes of another cluster are refused at the first frame.
+/// The 128-bit id of a cluster, generated once. Nodes of another cluster are refused in the handshake.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ClusterId(pub u128);
 
@@ -65,10 +65,10 @@ impl fmt::Display for ClusterId {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct OperationId {
     pub shard: u16,
-    /// Start number of the coordinator, counted over the process.
+    /// The number of the coordinator's start, among all coordinator starts in this process.
     pub start: u32,
     /// Slot in the coordinator's slab.
     pub slot: u32,
-    /// Number of earlier uses of that slot.
+    /// The number of earlier operations that used the same slot.
     pub generation: u32,
 }

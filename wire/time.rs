@@ -1,10 +1,10 @@
-//! Time in the core: always an argument, never a call.
+//! Time types. The core always receives the time as an argument, and never reads a clock.
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// A reading of a monotonic clock, in microseconds since the node's own zero.
+/// A reading of a monotonic clock, in microseconds since a starting point that differs per node.
 ///
 /// Readings of different nodes can't be compared.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -21,20 +21,20 @@ impl Moment {
         self.0
     }
 
-    /// The moment after a wait; it saturates instead of wrapping.
+    /// The moment `wait` after this moment. The addition saturates instead of wrapping.
     pub fn after(self, wait: Duration) -> Self {
         let micros = u64::try_from(wait.as_micros()).unwrap_or(u64::MAX);
         Self(self.0.saturating_add(micros))
     }
 
-    /// The time since `earlier`; zero if that is later.
+    /// The time since `earlier`; zero if `earlier` is after this moment.
     pub fn since(self, earlier: Self) -> Duration {
         Duration::from_micros(self.0.saturating_sub(earlier.0))
     }
 }
 
-/// A reading of the wall clock in milliseconds since 1970. It jumps and drifts, so only last-writer-wins
-/// stamps and the age of hints are derived from it.
+/// A reading of the wall clock in milliseconds since 1970. The wall clock jumps and drifts, so only last-writer-wins
+/// stamps and the age of hints are derived from wall time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct WallTime(pub u64);

@@ -9,7 +9,7 @@ use super::layout::LayoutAdmin;
 use crate::cluster::{Follow, VOTE_TIMEOUT};
 
 impl LayoutAdmin {
-    /// Collects the votes of the old members. The other nodes learn of the new layout by gossip, and fetch it.
+    /// Collects the old members' votes to cancel. The other nodes learn of the resulting layout by gossip.
     pub(super) async fn cancel(self) -> Result<ClusterDescription, RequestError> {
         self.exchange_members().await?;
         let (ring, gossip) = (self.ring.current(), self.members.current());

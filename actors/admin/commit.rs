@@ -39,7 +39,7 @@ fn overtaken(epoch: &Epoch, lost: &[NodeId]) -> RequestError {
     RequestError::LayoutRefused { cause }
 }
 
-/// The timeout for a member that proposes on behalf of this node.
+/// How long this node waits for a member that proposes a layout on this node's behalf.
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl LayoutAdmin {
@@ -133,7 +133,7 @@ impl LayoutAdmin {
         Ok(epoch)
     }
 
-    /// Only a voter may propose: it knows whether a unanimous vote has superseded an earlier majority's choice.
+    /// Asks a member to propose `next`. Only a voter knows whether a unanimous vote has superseded an earlier choice.
     async fn propose_through_a_member(
         &self,
         ring: &Ring,

@@ -36,20 +36,20 @@ pub struct LayoutAdmin {
     /// The only writer of the ring.
     pub ring_actor: Addr<RingActor>,
     pub members: Members,
-    /// The members, which vote in Paxos.
+    /// Calls the members, which vote in Paxos.
     pub peers: Peers,
     /// Jitter for the retries of competing proposers.
     pub entropy: Arc<dyn EntropySource>,
-    /// Their Merkle trees count the records.
+    /// The shards, whose Merkle trees provide the record counts.
     pub shards: Arc<ShardDispatcher>,
     /// Samples records to estimate the partition size.
     pub reader: StoreReader,
-    /// For the disk usage. Weak: the handlers outlive the store at shutdown.
+    /// The store, for its disk usage. The reference is weak because the handlers outlive the store at shutdown.
     pub store: Weak<dyn ReplicaStore>,
     pub clock: Arc<dyn Clock>,
     /// The clock by which a forwarded removal expires.
     pub cluster_clock: ClusterClock,
-    /// Held from a command's check until the member list has it: two removals that are each safe may lose all replicas.
+    /// Serializes commands from check to member list update: two removals, each safe alone, may lose all replicas.
     pub deciding: Arc<Mutex<()>>,
 }
 
@@ -91,7 +91,7 @@ impl LayoutAdmin {
         });
     }
 
-    /// The next epoch, with the changes staged at all reachable nodes.
+    /// Plans the next epoch from the changes that are staged at all reachable nodes.
     pub(super) async fn plan(&self) -> Result<(Arc<Ring>, Epoch), RequestError> {
         self.exchange_members().await?;
         let ring = self.ring.current();
@@ -212,7 +212,7 @@ pub(super) fn refused(error: &dyn std::error::Error) -> RequestError {
 fn describe(member: &Member, ring: &Ring, gossip: &Gossip, now: Moment) -> ClusterMember {
     let published = member.published.as_ref();
     let profile = published.map(|own| own.profile.clone()).unwrap_or_default();
-    // The member list learns of a new lineage later than the ring.
+    // Check the ring too: the ring learns of a new lineage before the member list does.
     let is_lost = ring.layout().lineage().has_lost(member.node);
     let (next_capacity, next_zone) = (member.capacity(), member.zone());
     let committed = ring.layout().state().epoch.settings_of(member.node);

@@ -1,4 +1,4 @@
-//! Key listing: the keys of one node, and the pages for clients.
+//! Key listing: reads this node's keys, and assembles pages for clients.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,7 +31,7 @@ pub struct ListAdmin {
     pub rebuild: Arc<StoreRebuild>,
     /// Reads this node's store.
     pub reader: StoreReader,
-    /// Fetches buckets that are unknown here.
+    /// Fetches buckets that this node does not know.
     pub layout_sync: Recipient<SyncBuckets>,
     /// Counts the list requests of clients by outcome.
     pub outcomes: Arc<SharedStats<OutcomeCounters>>,
@@ -60,7 +60,7 @@ impl ListAdmin {
     async fn keys_here(self, list: ReplicaList) -> Result<ReplicaListed, RequestError> {
         let ring = self.ring.current();
         let Some(n) = ring.bucket_of(list.bucket).map(|bucket| bucket.n) else {
-            // The sender knows the bucket, but the request does not name the sender: fetch from all peers.
+            // The sender knows the bucket, but the request does not name the sender, so ask all peers.
             self.peers
                 .nodes()
                 .for_each(|peer| post_to(&self.layout_sync, SyncBuckets(peer)));
@@ -70,7 +70,7 @@ impl ListAdmin {
         let partition = PartitionId(list.partition);
         let slice = SliceId { partition, n };
         let is_owner = ring.placement(slice).owners().contains(&self.node);
-        // A rebuilding node may not know the layout in which it is an owner.
+        // A rebuilding node may own the slice in a layout that the node does not know yet.
         if self.rebuild.lacks(slice) || self.rebuild.is_rebuilding() && !is_owner {
             let cause = "its store is being rebuilt".to_owned();
             return Err(RequestError::NotServing {

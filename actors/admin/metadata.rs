@@ -59,15 +59,15 @@ impl MetadataAdmin {
         change: JobsChange,
         wait: Duration,
     ) -> Result<JobsDescription, RequestError> {
-        // An outdated layout may already have the wanted setting.
+        // Fetch the newest layout first: an outdated layout could make the change look already applied.
         self.source.ask_all().await?;
         self.revise(wait, |ring| Ok(ring.with_jobs(change))).await?;
         let jobs = self.layouts.peers.call(self.layouts.node, Jobs {}).await;
         jobs.map_err(CallError::into_refusal)
     }
 
-    /// Proposes the result of `next` until it returns `None` and a majority has saved that layout. Other proposals may
-    /// win meanwhile.
+    /// Proposes the layouts that `next` returns, until `next` returns `None` and a majority has saved the current
+    /// layout. Proposals of other nodes may win in between.
     async fn revise(
         &self,
         wait: Duration,
@@ -75,7 +75,7 @@ impl MetadataAdmin {
     ) -> Result<Arc<Ring>, RequestError> {
         let clock = &self.layouts.clock;
         let last_attempt = clock.now().after(wait / 2);
-        // If members don't reply, the client gets the error before its own timeout.
+        // Keep the vote timeout short, so that the client gets an error before the client's own timeout.
         let timeout = VOTE_TIMEOUT.min(wait * 3 / 5);
         loop {
             let ring = self.layouts.ring.current();
@@ -100,8 +100,8 @@ impl MetadataAdmin {
         }
     }
 
-    /// Pushes the layout to all nodes. Unless a majority saves it, a node could tell clients that a new bucket is
-    /// missing.
+    /// Pushes the layout to all nodes. A majority must save the layout, or a node could tell clients that a new bucket
+    /// does not exist.
     async fn tell_all(&self, ring: &Ring) -> Result<(), RequestError> {
         let peers = &self.layouts.peers;
         let pushes = peers.nodes().map(|node| async move {

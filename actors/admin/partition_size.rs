@@ -8,8 +8,8 @@ use cartwheel::repair::Scrub;
 use crate::runtime::StoreReader;
 use crate::shard::ShardDispatcher;
 
-/// The mean size of this node's partitions, in bytes. The Merkle trees count the records. The first records are a
-/// random sample, since keys are ordered by hash.
+/// Estimates the mean size of this node's partitions in bytes, from the record counts of the Merkle trees and the sizes
+/// of the first records. The first records are a random sample, since keys are ordered by hash.
 pub(super) async fn partition_bytes(
     shards: &Arc<ShardDispatcher>,
     reader: &StoreReader,

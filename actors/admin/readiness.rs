@@ -11,7 +11,7 @@ use futures::future::join_all;
 
 use super::layout::LayoutAdmin;
 
-/// Short, so that an unresponsive node leaves the commit time for its votes.
+/// The timeout of a readiness query. It is short, so that an unresponsive node leaves time for the Paxos votes.
 const REPLY_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The time allowed for links to connect to a node that has just started.
@@ -19,7 +19,7 @@ const CONNECT_TIME: Duration = Duration::from_millis(1_500);
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 impl LayoutAdmin {
-    /// Checks a plan, and adds the disk usage of its nodes.
+    /// Checks that the nodes of a plan are ready, and adds their disk usage to the plan.
     pub(super) async fn check_ready(&self, plan: &mut PlannedLayout) -> Result<(), RequestError> {
         let until = self.clock.now().after(CONNECT_TIME);
         loop {

@@ -15,7 +15,7 @@ use futures::future::join_all;
 use super::layout::{LayoutAdmin, refused};
 use crate::bridge::CallError;
 
-/// Far below a client's timeout, so that an unresponsive member fails no command.
+/// The timeout of a member's reply: far below a client's timeout, so that a silent member can't fail the command.
 const REPLY_TIMEOUT: Duration = Duration::from_millis(500);
 
 type Reply = Result<ClusterDescription, RequestError>;
@@ -58,7 +58,7 @@ impl LayoutAdmin {
         })
     }
 
-    /// Checks and executes a removal. A delayed command is refused: its member may be back.
+    /// Checks and executes a removal. A delayed command is refused, since the member may be up again.
     pub(super) async fn remove(self, command: LayoutRemove, wait: Duration) -> Reply {
         let age_ms = self.cluster_clock.age_ms(command.sent);
         check_forwarded_write(age_ms, wait).map_err(|error| refused(&error))?;

@@ -13,7 +13,7 @@ use cartwheel::ring::Ring;
 use crate::bridge::Router;
 use crate::cluster::{KnownBuckets, Members};
 
-/// Sources of addresses newer than those in the committed layout.
+/// Sources of addresses newer than the addresses in the committed layout.
 struct Addresses {
     members: Members,
     founding: Vec<config::FoundingMember>,

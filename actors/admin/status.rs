@@ -33,14 +33,14 @@ pub trait HostFacts: Send + Sync {
     fn file_system(&self) -> String;
 }
 
-/// Reports the status, hints and counters of the node. It reads the stats that the actors have published, and sends
-/// messages only to extensions.
+/// Reports the status, hints and counters of the node. The reports come from the stats that the actors have published;
+/// only extensions are queried by message.
 pub struct StatusAdmin {
     pub identity: PeerIdentity,
     pub host: Arc<dyn HostFacts>,
     /// The start time of the node.
     pub started: Moment,
-    /// Weak: the handlers may outlive the store at shutdown.
+    /// A weak reference, because the handlers may outlive the store at shutdown.
     pub store: Weak<dyn ReplicaStore>,
     /// The offsets of the peers' clocks.
     pub cluster_clock: ClusterClock,
@@ -139,7 +139,7 @@ impl StatusAdmin {
         let lanes = self.links.lanes().iter().map(Snapshot::current);
         let lanes: Vec<Arc<ShardLinks>> = lanes.collect();
         let peers = lanes.first().into_iter().flat_map(|lane| lane.iter());
-        // A decommissioned node keeps its links, since it may rejoin, but is not reported as down.
+        // Omit decommissioned nodes, which would show as down. Their links are kept because they may rejoin.
         let (ring, gossip) = (self.shards.ring.current(), self.members.current());
         let peers = peers.filter(|(peer, _)| !ring.has_left(**peer, gossip.list()));
         let status = peers.map(|(peer, link)| {

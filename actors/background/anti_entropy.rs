@@ -1,7 +1,7 @@
 //! The job `repair`: owners compare their Merkle trees, and pull missing records (REPLICATION.md, section 6).
 //!
-//! A node runs one exchange at a time, round-robin over its peers, and passes the result to `GcActor`. Each direction
-//! of a pair is an exchange of its own. A restart loses the exchange in progress.
+//! A node runs one exchange at a time, round-robin over its peers, and passes the result to `GcActor`. An exchange
+//! pulls in one direction only. A restart of the actor loses the exchange in progress.
 
 use std::sync::Arc;
 
@@ -28,9 +28,9 @@ pub struct AntiEntropyActor {
     gc: Addr<GcActor>,
     schedule: RepairSchedule,
     proofs: Proofs,
-    /// The view and the peers for which the results of past exchanges are valid.
+    /// The layout view and the peers for which the results of past exchanges are valid.
     following: Option<(View, Vec<NodeId>)>,
-    /// Starts the next exchange; `None` during an exchange.
+    /// The timer that starts the next exchange; `None` during an exchange.
     timer: Option<SpawnHandle>,
     /// The start of the last exchange.
     began: Moment,
@@ -58,7 +58,7 @@ impl AntiEntropyActor {
 
     fn exchange(&mut self, context: &mut Context<Self>) {
         self.follow();
-        // A rebuild pulls the same records.
+        // Skip repair during a rebuild, because the rebuild pulls the same records.
         let is_rebuilding = self.node.rebuild.count(SliceState::Missing) > 0;
         let waits_for = is_rebuilding.then(|| "the rebuild of this store".to_owned());
         self.node.scheduler.set_wait(JobKind::Repair, waits_for);
@@ -67,7 +67,7 @@ impl AntiEntropyActor {
             self.timer = Some(context.run_later(wait, Self::exchange));
             return;
         }
-        // A single node has no peer that must see its tombstones, so it exchanges with itself.
+        // A node without peers runs the exchange with itself, so that tombstone GC still advances.
         let peer = self.schedule.next_peer().unwrap_or(self.node.node);
         // The hints that the peer is delivering also bring the same records.
         let is_throttled = self
@@ -135,7 +135,7 @@ impl AntiEntropyActor {
             .ended(peer, began, outcome.map_err(|error| error.to_string()));
     }
 
-    /// Updates the peers from the current layout, and returns its view.
+    /// Updates the peers from the current layout, and returns the layout's epoch and phase.
     fn follow(&mut self) -> View {
         let ring = self.node.ring();
         let (view, peers) = (ring.layout().view(), self.node.exchange_peers(&ring));

@@ -1,8 +1,8 @@
-//! The job `cleanup`: it drains the records of slices that this node does not own.
+//! The job `cleanup`: drains the records of slices that this node does not own.
 //!
-//! An old owner has such records after a rebalance, as does a fallback whose owner is no longer a member. A record is
-//! deleted only when all current owners have synced it (REPLICATION.md, section 9). Their slice clocks prove that for
-//! most records; only the rest is sent.
+//! An old owner holds records of slices that it does not own after a rebalance. A fallback holds such records if their
+//! owner is no longer a member. A record is deleted only after all current owners have synced it (REPLICATION.md,
+//! section 9). The owners' slice clocks prove this for most records; only the other records are sent.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -101,8 +101,8 @@ impl NodeContext {
         Ok(all)
     }
 
-    /// The slices that this node stores but does not own, and their record count. The store is queried until it shows
-    /// none in this epoch; then the Merkle trees are, since each seek skips over all deleted records until compaction.
+    /// The slices that this node stores but does not own, and their record count. Once the store shows no such slice in
+    /// this epoch, the Merkle trees are queried instead: until compaction, each store seek skips all deleted records.
     async fn foreign_slices(&self, ring: &Ring) -> Result<(Vec<SliceId>, u64), RequestError> {
         let is_foreign = |slice: &SliceId| !ring.placement(*slice).owners().contains(&self.node);
         let foreign: Vec<_> = ring.slices().filter(is_foreign).collect();
@@ -119,7 +119,7 @@ impl NodeContext {
         Ok((slices, records))
     }
 
-    /// The slice clocks of the peers. A peer that does not reply proves nothing.
+    /// Fetches the slice clocks of the peers. A peer that does not reply is assumed to lack every record.
     async fn clocks_of_peers(&self) -> BTreeMap<NodeId, SliceClocks> {
         let clocks = self.peers.nodes().map(|node| async move {
             let read = self.peers.call(node, SliceClocksQuery).await;
@@ -147,7 +147,7 @@ impl NodeContext {
             let keys = entries
                 .iter()
                 .filter_map(|(key, _)| StoredKey::parse(key.clone()).ok());
-            // The record of a hint for a non-owner is sent to all owners.
+            // Hint each record for this node. This node is not an owner, so handoff sends the record to all owners.
             let hints = keys.map(|key| HintKey {
                 owner: self.node,
                 key,

@@ -30,7 +30,7 @@ pub struct NodeContext {
     pub members: Members,
     pub scheduler: SchedulerHandle,
     pub reader: StoreReader,
-    /// Weak: the handlers outlive the store at shutdown.
+    /// A weak reference, because the handlers outlive the store at shutdown.
     pub store: Weak<dyn ReplicaStore>,
     pub rebuild: Arc<StoreRebuild>,
     pub ring_actor: Addr<RingActor>,
@@ -41,21 +41,21 @@ pub struct NodeContext {
 /// The state that jobs publish. Each snapshot has one writer.
 #[derive(Default)]
 pub struct Published {
-    /// From `GcActor`: tombstones at or below the watermark can be purged.
+    /// From `GcActor`: the GC watermark per slice. Tombstones at or below the watermark can be purged.
     pub gc_watermark: Snapshot<SliceClocks>,
     /// From `TransferActor`: the old owners that this node has transferred slices from.
     pub rebalance: Snapshot<Rebalance>,
     /// From cleanup: the newest stable epoch in which this node was fully drained; 0 while records remain.
     pub drained_epoch: Snapshot<u64>,
-    /// From `HintStoreActor`.
+    /// From `HintStoreActor`: the stats of the stored hints.
     pub hint_stats: Snapshot<HintStats>,
     /// From `HintStoreActor`: the bytes of hints that each shard may still write.
     pub hint_quota: Snapshot<HintQuota>,
     /// From `HintStoreActor`: the peers that are delivering hints to this node.
     pub delivering: Snapshot<BTreeSet<NodeId>>,
-    /// From the scrub: its last complete pass.
+    /// From the scrub: the counters of its last complete pass.
     pub scrubbed: Snapshot<Option<ScrubCounters>>,
-    /// From the scrub: the partitions that it could not read in this pass or the previous one.
+    /// From the scrub: the partitions that were unreadable in the current or the previous pass.
     pub unreadable: Snapshot<BTreeSet<u16>>,
 }
 
@@ -80,7 +80,7 @@ impl NodeContext {
         ring.exchange_peers(self.node, self.members.current().list())
     }
 
-    /// Saves the state of the store durably.
+    /// Saves the store state (rebuild progress and store ages) durably.
     pub(super) async fn save_store_state(&self) -> Result<(), RequestError> {
         let saved = self.ring_actor.send(SaveStoreState).await;
         saved.unwrap_or(Err(RequestError::Restarted { node: self.node }))

@@ -22,10 +22,10 @@ use crate::wire::ReplyTo;
 /// The timeout for an owner to store one record.
 const HANDOFF_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long a pull waits while the job is throttled. The owner pulls again in its next round.
+/// How long an owner's hint pull waits while the job is throttled. The owner pulls again in its next round.
 const ADMISSION_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// The page size of a pull, as a multiple of the concurrency: the owner waits for eight timeouts at most.
+/// Hints per page, as a multiple of the concurrent deliveries: a page takes at most eight handoff timeouts.
 const TURNS_PER_PULL: usize = 8;
 
 impl NodeContext {
@@ -42,7 +42,7 @@ impl NodeContext {
             delivered: 0,
             through,
         };
-        // Most pulls find no hint, and need no permit.
+        // Most pulls find no hint, and need no permit from the scheduler.
         if self
             .reader
             .read(range(owner, &after, 1))
@@ -75,7 +75,7 @@ impl NodeContext {
         })
     }
 
-    /// Delivers records with bounded concurrency, unless `known` proves that the owners have them.
+    /// Delivers hinted records with bounded concurrency. Skips records that the owners' slice clocks in `known` cover.
     pub(super) async fn hand_off_all(
         &self,
         hints: impl Iterator<Item = HintKey>,
@@ -93,7 +93,7 @@ impl NodeContext {
         report
     }
 
-    /// Whether a planted bug hides a hint, namely one stored before this node started.
+    /// Whether a planted bug hides this hint because the hint was stored before the node started.
     fn forgets(&self, value: &[u8]) -> bool {
         if !failpoints::is_planted(PlantedBug::ForgetHintsAtARestart) {
             return false;
@@ -103,7 +103,7 @@ impl NodeContext {
         recorded.is_none_or(|recorded| recorded.0 + age_ms < clock.wall().0)
     }
 
-    /// Returns the size of the record if the owner has stored it.
+    /// Delivers one hinted record. Returns the record's size if the owner has stored the record.
     async fn hand_off(
         &self,
         hint: HintKey,

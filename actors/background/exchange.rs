@@ -59,7 +59,7 @@ pub(super) enum ExchangeError {
 }
 
 impl ExchangeError {
-    /// Whether the peer is down, the disk is low or the job is paused. These are reported elsewhere.
+    /// Whether the cause is a down peer, a nearly full disk or a paused job. These causes are reported elsewhere.
     pub(super) fn is_outage(&self) -> bool {
         matches!(
             self,
@@ -87,8 +87,8 @@ impl ExchangeError {
 }
 
 impl NodeContext {
-    /// Pulls every record that a peer has and this node lacks, then joins the peer's slice clocks. A node without peers
-    /// passes its own id.
+    /// Pulls every record that a peer has and this node lacks, and afterwards merges the peer's slice clocks into the
+    /// local clocks. A node without peers passes its own id.
     pub(super) async fn run_exchange(
         &self,
         kind: JobKind,
@@ -221,14 +221,14 @@ impl NodeContext {
         low.map_or(Ok(()), |disk| Err(ExchangeError::DiskLow(disk)))
     }
 
-    /// Reads the Merkle roots of the shared slices: first the peer's, then this node's.
+    /// Reads the Merkle roots of the slices that both nodes own: first the peer's roots, then this node's roots.
     async fn begin(
         &self,
         peer: NodeId,
         complete_as_of: Option<WallTime>,
     ) -> Result<Exchange, ExchangeError> {
         let age = self.rebuild.next_age();
-        // Saved first: after a restart, the peer that knows of lost writes may be down.
+        // Save the store state first: after a restart, the peer that knows of the lost writes may be down.
         if age.is_some() || self.rebuild.has_lost() {
             self.save_store_state().await?;
         }
@@ -267,7 +267,7 @@ impl NodeContext {
         })
     }
 
-    /// Joins slice clocks. The replicas do so after all records merged before.
+    /// Merges a peer's slice clocks into the local clocks. Each replica first applies the records merged earlier.
     pub(super) fn join_clocks(&self, clocks: &SliceClocks, origins: &[Origin]) {
         let shards = self.shards.shards();
         for (shard, (replica, origin)) in (0..)

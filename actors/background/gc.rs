@@ -1,5 +1,5 @@
-//! The job `gc`: it turns the results of anti-entropy into the GC watermark, and purges the tombstones that the scrub
-//! finds below the watermark. The logic is in `src/gc/`. A restart begins a new round.
+//! The job `gc`: turns the results of anti-entropy into the GC watermark, and purges the tombstones that the scrub
+//! finds below the watermark. The logic is in `src/gc/`. A restart of the actor begins a new GC round.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -38,7 +38,7 @@ pub struct GcActor {
     collector: Collector,
 }
 
-/// The result of an exchange. `AntiEntropyActor` runs one at a time.
+/// The result of an anti-entropy exchange. `AntiEntropyActor` runs one exchange at a time.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub(super) struct ExchangeEnded {
@@ -155,7 +155,7 @@ impl Handler<Call<Tombstone>> for GcActor {
 
 impl NodeContext {
     /// Purges tombstones and superseded write ids, unless their records have changed since the scrub. While GC is
-    /// paused they stay, and a later pass of the scrub finds them again.
+    /// paused nothing is purged, and a later pass of the scrub finds the same records again.
     async fn purge(self: Arc<Self>, keys: Vec<StoredKey>) {
         if keys.is_empty() {
             return;
@@ -203,7 +203,7 @@ impl NodeContext {
             }))
     }
 
-    /// The record of a key, unless it is corrupt.
+    /// Reads the record of a key; `None` if the record is corrupt.
     async fn stored_record(&self, key: &StoredKey) -> Result<Option<Record>, RequestError> {
         let range = Range {
             family: Family::Objects,

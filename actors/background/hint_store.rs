@@ -5,9 +5,9 @@
 //!         ◄── delivered ──                ◄─ removed ───             ◄── synced ──────
 //! ```
 //!
-//! A hint names an owner and a record that the owner has missed. Each owner pulls from all its peers, and the records
-//! travel like those of any write. The actor also scans the stored hints, for `cartwheel hints` and for the replicas'
-//! quota. A restart loses the pulls in progress, which the next round repeats.
+//! A hint names an owner and a record that the owner has missed. Each owner pulls hints from all its peers, and the
+//! peers send the hinted records as ordinary replica writes. The actor also scans the stored hints, for `cartwheel
+//! hints` and for the replicas' quota. If the actor restarts, the next round repeats the interrupted pulls.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -29,13 +29,13 @@ use super::dirty_slices::{dirty_slices_of, post_removals};
 use crate::bridge::{Call, CallError};
 use crate::runtime::StoreReader;
 
-/// The minimum interval between scans: operators poll the stats.
+/// The minimum interval between hint scans. It is short because operators poll the stats.
 const SCAN_INTERVAL_MIN: Duration = Duration::from_secs(1);
 
-/// Scans use at most 5% of a reader. They bypass the scheduler: the quota must hold while the job is paused.
+/// Limits hint scans to 5% of a reader's time. Scans bypass the scheduler, so the quota holds while the job is paused.
 const SCAN_INTERVAL_FACTOR: u32 = 19;
 
-/// Longer than a page takes if every delivery times out.
+/// The timeout of a hint pull: longer than a page of hints takes even if every delivery times out.
 const PULL_TIMEOUT: Duration = Duration::from_secs(45);
 
 /// The time between two replays of the hints for former members.
@@ -78,7 +78,7 @@ impl HintStoreActor {
         });
     }
 
-    /// Pulls until a peer has no more hints for this node, or could deliver none.
+    /// Pulls hints from a peer until the peer has no more hints for this node, or delivers no hint of a page.
     fn pull(&mut self, peer: NodeId, context: &mut Context<Self>) {
         let ClientLoad { answered, slow } = self.node.shards.client_load();
         let pull = HintPull {
@@ -99,7 +99,7 @@ impl HintStoreActor {
         }));
     }
 
-    /// Returns whether the peer has more to deliver.
+    /// Handles the reply to a hint pull. Returns whether the peer has more hints to deliver.
     fn pulled(&mut self, peer: NodeId, pulled: Result<HintsPulled, CallError>) -> bool {
         match pulled {
             Ok(HintsPulled {
@@ -179,8 +179,8 @@ async fn count(reader: StoreReader) -> Result<HintCounts, RequestError> {
 }
 
 impl NodeContext {
-    /// Replays the hints for former members, which no longer pull, to the current owners. If all owners of a key were
-    /// lost, only fallbacks have its later writes.
+    /// Replays the hints for former members to the current owners, since former members no longer pull hints. If all
+    /// owners of a key were lost, only fallbacks have the key's later writes.
     async fn replay_for_former_members(&self) -> Result<(), RequestError> {
         let (ring, stats) = (self.ring(), self.published.hint_stats.current());
         let is_former = |owner: &NodeId| ring.layout().member(*owner).is_none();
@@ -195,7 +195,7 @@ impl NodeContext {
                 }
             }
         }
-        // A dirty slice is otherwise cleared only by an exchange with its owner.
+        // Clear the dirty slices of former members: the exchange that would clear them will never run.
         for owner in stats.dirty_owners().into_iter().filter(is_former) {
             let dirty = self.reader.read(dirty_slices_of(owner)).await?.entries;
             post_removals(&self.shards, dirty.into_iter().map(|(key, _)| key));

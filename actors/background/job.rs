@@ -2,7 +2,7 @@
 
 use actix::{Actor, AsyncContext, Context, Supervised};
 
-/// Runs the future that its function returns. A panic restarts the actor, which calls the function again.
+/// Runs the future that the function `F` returns. After a panic the actor restarts, and calls `F` again.
 pub struct JobActor<F>(pub F);
 
 impl<F, Run> Actor for JobActor<F>

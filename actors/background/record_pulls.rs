@@ -1,4 +1,4 @@
-//! Records under differing Merkle tree nodes: serving them to a peer, and pulling them from a peer.
+//! Pulls the records under differing Merkle tree nodes from a peer, and serves such pulls for peers.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ use super::exchange::{ExchangeError, REPLY_TIMEOUT};
 use crate::shard::Requester;
 use crate::wire::ReplyTo;
 
-/// Concurrent actions on local records: less than half of a shard's limit of concurrent loads.
+/// The most concurrent actions on local records: less than half of a shard's limit of concurrent disk loads.
 const ACTIONS_AT_ONCE: usize = 200;
 
 /// The result of a pull.
@@ -35,9 +35,9 @@ pub(super) struct Pulled {
     pub(super) compared: u64,
     /// The bytes of the records that the peer has sent.
     bytes: u64,
-    /// The peer's counts of answered and of slow client requests, if it was asked for records.
+    /// The peer's counts of answered and of slow client requests, if the peer was asked for records.
     requests: Option<(u64, u64)>,
-    /// Whether the peer has sent every record that it had.
+    /// Whether the peer could read and send all requested records.
     is_whole: bool,
 }
 
@@ -55,13 +55,13 @@ impl Pulled {
         }
     }
 
-    /// Whether this node has everything that the peer had.
+    /// Whether this node now has every record that the peer had.
     pub(super) fn is_complete(&self) -> bool {
         let ignores = failpoints::is_planted(PlantedBug::JoinWhatWasUnreadable);
         (self.is_whole || ignores) && self.has_stored_all()
     }
 
-    /// Whether this node has everything that the peer could read.
+    /// Whether this node has stored every record that the peer could read.
     pub(super) fn has_stored_all(&self) -> bool {
         self.merged.delivered == self.merged.tried
     }
@@ -110,7 +110,7 @@ impl NodeContext {
         Ok(pulled)
     }
 
-    /// Pulls the records under tree nodes, as many per message as fit. Returns the records that must be pulled again.
+    /// Pulls the records under Merkle tree nodes, in as few messages as possible. Returns the records to pull again.
     async fn pull_all(
         &self,
         peer: NodeId,
@@ -177,7 +177,7 @@ impl NodeContext {
         }
     }
 
-    /// Merges records of a peer into the replicas, and waits until they are written.
+    /// Merges records of a peer into the replicas, and waits until the records are written.
     async fn merge(&self, records: Vec<(Bytes, Bytes)>, exchange: &Exchange) -> Delivered {
         let tried = u32::try_from(records.len()).unwrap_or(u32::MAX);
         let actions = records.into_iter().filter_map(|(key, record)| {
@@ -190,8 +190,8 @@ impl NodeContext {
         Delivered { tried, delivered }
     }
 
-    /// Executes actions on local records, a few hundred at a time, since clients share the disk. Returns the number
-    /// that succeeded.
+    /// Executes actions on local records, a few hundred at a time, since clients share the disk. Returns the number of
+    /// successful actions.
     pub(super) async fn execute(&self, actions: Vec<(Target, Action)>) -> u32 {
         let (mut actions, mut succeeded) = (actions.into_iter(), 0);
         loop {
@@ -216,7 +216,7 @@ impl NodeContext {
         commands.send();
         drop(sender);
         let mut succeeded = 0;
-        // A replica that restarts drops its commands with their senders.
+        // If a replica restarts, it drops the reply senders of its commands, which ends this loop.
         while let Some((number, outcome)) = outcomes.recv().await {
             succeeded += u32::from(outcome.is_ok());
             if outcome == Err(ReplicaError::Corrupt) {
@@ -239,7 +239,7 @@ impl NodeContext {
         let _ = read.await;
     }
 
-    /// Locates a key of a bucket that this node knows.
+    /// Locates a stored key; `None` if this node does not know the key's bucket.
     pub(super) fn target(&self, key: Bytes) -> Option<Target> {
         let key = StoredKey::parse(key).ok()?;
         let ring = self.ring();

@@ -23,11 +23,11 @@ pub struct SchedulerActor {
     timer: Option<SpawnHandle>,
 }
 
-/// A job's handle on the scheduler. A job waits for each permit, which bounds its messages.
+/// A job's handle on the scheduler. A job waits for each permit, so jobs can't flood the scheduler's mailbox.
 #[derive(Clone)]
 pub struct SchedulerHandle(pub Addr<SchedulerActor>);
 
-/// The permission for one step, which ends when the permit is dropped.
+/// The permission for one step of a job. The step ends when the permit is dropped.
 pub struct Permit {
     pub grant: Grant,
     report: Option<StepReport>,
@@ -61,7 +61,7 @@ impl SchedulerHandle {
         post(&self.0, Input::Progress(kind, progress));
     }
 
-    /// Tells operators what a job waits for between its steps; `None` if it has nothing to do.
+    /// Tells operators what a job is waiting for between steps; `None` if the job has nothing to do.
     pub fn set_wait(&self, kind: JobKind, waits_for: Option<String>) {
         post(&self.0, Input::WaitsFor(kind, waits_for));
     }
@@ -101,7 +101,7 @@ impl SchedulerActor {
         let now = self.shards.clock.now();
         while let Some((waiter, grant)) = self.scheduler.next(now) {
             let (report, scheduler) = (None, context.address());
-            // If the waiter is gone, dropping the permit ends its step.
+            // If the job has stopped waiting, the permit is dropped, which ends the step.
             let _ = waiter.send(grant.map(|grant| Permit {
                 grant,
                 report,

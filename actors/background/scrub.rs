@@ -1,4 +1,4 @@
-//! The job `scrub`: it verifies the checksums of all records of the node, and passes tombstones to `GcActor`.
+//! The job `scrub`: verifies the checksums of all records of the node, and passes tombstones to `GcActor`.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,10 +19,10 @@ use super::context::NodeContext;
 use super::gc::{Collect, GcActor};
 use super::scheduler::RESUME_POLL;
 
-/// The delay between passes: a small store is read once a second.
+/// The delay between scrub passes, so that a small store is read at most once a second.
 const PASS_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Begins at a random partition: a pass may take longer than a node runs.
+/// Runs the scrub for ever, starting at a random partition because a node may restart before a pass completes.
 pub async fn scrub(node: Arc<NodeContext>, gc: Addr<GcActor>) {
     let first = KeyHash(node.entropy.fork().next_u64()).partition(node.partition_bits());
     let mut scrub = Scrub::from_partition(first.0);
@@ -38,7 +38,7 @@ pub async fn scrub(node: Arc<NodeContext>, gc: Addr<GcActor>) {
     }
 }
 
-/// Scrubs up to the last record.
+/// Scrubs from the current position to the end of the store.
 async fn pass(node: &NodeContext, gc: &Addr<GcActor>, scrub: &mut Scrub) -> ScrubCounters {
     let (mut counted, mut unreadable) = (ScrubCounters::default(), BTreeSet::new());
     loop {
@@ -49,7 +49,7 @@ async fn pass(node: &NodeContext, gc: &Addr<GcActor>, scrub: &mut Scrub) -> Scru
         rewrite(node, &scrubbed.corrupt).await;
         let (keys, awaited) = (scrubbed.purgeable, scrubbed.awaited);
         if !keys.is_empty() || !awaited.is_empty() {
-            // If `GcActor` loses these in a restart, the next pass finds them again.
+            // If `GcActor` loses these candidates in a restart, the next pass finds them again.
             let _ = gc.send(Collect { keys, awaited }).await;
         }
         if scrubbed.is_last {
@@ -75,7 +75,7 @@ async fn step(
         .read(scrub.range(permit.grant.is_under_load))
         .await;
     let scrubbed = read.map(|read| scrub.read(&read, &watermark));
-    // A failed read is throttled like a full range, so that it is not retried at once.
+    // A failed read is throttled like a full range, so that the read is not retried at once.
     let counters = scrubbed.as_ref().map(|scrubbed| scrubbed.counters);
     let (records, bytes) =
         counters.map_or((0, RANGE_BYTES_MAX as u64), |own| (own.records, own.bytes));

@@ -1,6 +1,6 @@
-//! The jobs `rebuild` and `rebalance`: this node transfers the slices that it lacks, by one exchange per source.
+//! The jobs `rebuild` and `rebalance`: this node pulls the slices that it lacks, in one exchange per source node.
 //!
-//! After a restart the Merkle trees show what is left to transfer.
+//! After a restart, the Merkle trees show which records remain to be transferred.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -25,7 +25,7 @@ const REBALANCE_INTERVAL: Duration = Duration::from_millis(100);
 pub struct TransferActor {
     node: Arc<NodeContext>,
     rebalance: Rebalance,
-    /// The kind and the source of the last exchange.
+    /// The job kind and the source node of the last exchange.
     last: Option<(JobKind, NodeId)>,
 }
 
@@ -46,7 +46,7 @@ impl TransferActor {
         }
     }
 
-    /// A rebuild also transfers the slices that the node gains in a rebalance.
+    /// The remaining transfers, if any. A rebuild also transfers the slices that the node gains in a rebalance.
     fn task(&self) -> Option<Task> {
         let (ring, gossip) = (self.node.ring(), self.node.members.current());
         if let Some(interval) = self.node.rebuild.pause() {

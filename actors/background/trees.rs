@@ -1,4 +1,4 @@
-//! The Merkle trees of this node's shards, and the requests of other owners for them.
+//! The Merkle trees of this node's shards, and the handlers through which other owners read the trees.
 
 use std::sync::Arc;
 
@@ -36,7 +36,7 @@ impl NodeContext {
 
     async fn roots(self: Arc<Self>, request: TreeRoots) -> Result<TreeRootsRead, RequestError> {
         let (owner, as_of) = (request.owner, self.shards.clock.wall());
-        // Save the peer's store age across restarts. The reply does not wait for the disk: the next request repeats it.
+        // Save the age of the peer's store. The reply need not wait for the disk: the next request repeats the age.
         if request
             .age
             .is_some_and(|age| self.rebuild.hear_age(owner, age))
@@ -60,7 +60,7 @@ impl NodeContext {
         let slices = read.into_iter().flat_map(|read| read.slices);
         let is_shared = |(slice, ..): &(SliceId, _, _)| shared.binary_search(slice).is_ok();
         let (slices, others): (Vec<_>, Vec<_>) = slices.partition(is_shared);
-        // Only a fallback has records of a slice that it does not own.
+        // If this node has records of a slice that it does not own, this node is a fallback for the slice.
         let mut stands_in = Vec::new();
         for (slice, sum, _) in others {
             let has_records = match sum {
@@ -84,8 +84,8 @@ impl NodeContext {
         ))
     }
 
-    /// Waits until range reads show the queued records, for a rebuilding peer: its lost store may have acknowledged
-    /// one, and still counts toward that write's quorum. The store writes in order, so any write is a barrier.
+    /// Waits until all queued records are visible to range reads. A rebuilding peer needs them: its lost store may have
+    /// counted for the quorum of a queued write. The store writes in order, so any write serves as a barrier.
     async fn write_queued(&self) -> Result<(), RequestError> {
         if self
             .shards
@@ -108,7 +108,7 @@ impl NodeContext {
         ))
     }
 
-    /// Queries the store, not the Merkle trees.
+    /// Whether the store has records of a slice. Queries the store, not the Merkle trees.
     pub(super) async fn has_records(&self, slice: SliceId) -> Result<bool, RequestError> {
         let (from, until) = StoredKey::range_of(slice);
         let first = Range {
@@ -121,7 +121,7 @@ impl NodeContext {
         Ok(!self.reader.read(first).await?.entries.is_empty())
     }
 
-    /// Changes when a shard draws a new origin, so whenever this node may have lost a record.
+    /// A digest of the shards' origins, which changes whenever this node may have lost a record.
     pub(super) fn origins_digest(&self) -> u64 {
         let origins = self
             .shards
@@ -131,8 +131,8 @@ impl NodeContext {
         origins.fold(0, |sum, origin| sum.wrapping_add(origin.0))
     }
 
-    /// Clears an owner's dirty slices from before a time. A slice that is dirtied concurrently may be cleared too:
-    /// dirty slices only inform operators, and the next exchange finds all differences anyway.
+    /// Clears the dirty slices that were marked for an owner before a given time. A slice marked concurrently may be
+    /// cleared too, which is safe: dirty slices only inform operators, and the next exchange finds all differences.
     async fn remove_dirty_slices(
         &self,
         owner: NodeId,

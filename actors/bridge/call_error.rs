@@ -11,7 +11,7 @@ pub enum CallError {
     /// The link is down, or went down.
     #[error("the link to {peer} is down")]
     Unreachable { peer: NodeId },
-    /// All credits of the call's class are in use.
+    /// All credits for this class of calls (node calls or extension calls) are in use.
     #[error("too many requests in flight to {peer} (limit {limit})")]
     CreditsSpent {
         peer: NodeId,
@@ -25,11 +25,11 @@ pub enum CallError {
         len: usize,
         limit: usize,
     },
-    /// An extension tried to send a message reserved for nodes. `NodeHandle::data` reads and writes
-    /// keys.
+    /// An extension tried to send a message reserved for nodes. Extensions read and write keys through
+    /// `NodeHandle::data`.
     #[error("kind {kind} is reserved for nodes; use NodeHandle::data to access keys")]
     NotOfExtensions { kind: Kind },
-    /// No reply in time.
+    /// The peer did not reply in time.
     #[error("no reply from {peer} within {wait:?}")]
     TimedOut { peer: NodeId, wait: Duration },
     /// The peer replied with an error.

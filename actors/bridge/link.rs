@@ -26,7 +26,7 @@ pub struct PeerIdentity {
     pub node: NodeId,
     pub store: StoreId,
     pub incarnation: IncarnationId,
-    /// The address of its bridge listener.
+    /// The address of the node's bridge listener.
     pub address: String,
     /// The settings that all nodes must share.
     pub settings: FixedSettings,
@@ -59,7 +59,7 @@ pub struct LinkOptions {
 
 type Answer = oneshot::Receiver<Result<Bytes, CallError>>;
 
-/// The sending side of one connection to one peer. A `LinkActor` keeps it connected.
+/// The sending side of one connection to one peer. A `LinkActor` keeps the link connected.
 pub struct Link {
     pub(super) peer: NodeId,
     addresses: Mutex<PeerAddresses>,
@@ -109,7 +109,7 @@ impl Link {
         self.peer
     }
 
-    /// The connected address, or the next one to try.
+    /// The address that the link is connected to, or else the next address to try.
     pub fn address(&self) -> String {
         self.addresses().current().to_owned()
     }
@@ -164,7 +164,7 @@ impl Link {
         outbox.push(&request_frame(M::KIND, 0, 0, encode(message)))
     }
 
-    /// The incarnation of the peer that replies at its address, if the link is up.
+    /// The incarnation of the process at the peer's address, if the link is up.
     pub fn incarnation(&self) -> Option<IncarnationId> {
         self.connected().as_ref().map(|own| own.incarnation)
     }
@@ -177,7 +177,7 @@ impl Link {
         matches!(reply, Ok(_) | Err(CallError::Refused(_)))
     }
 
-    /// Sends a request that every live peer replies to at once. It needs no credit: a refusal also
+    /// Sends a request that every live peer replies to at once. The probe needs no credit, because even a refusal
     /// proves that the peer is alive.
     pub(super) fn probe(&self) {
         let Some(outbox) = self.outbox() else {
@@ -208,7 +208,7 @@ impl Link {
         connected.as_ref().map(|own| Arc::clone(&own.outbox))
     }
 
-    /// Sends a call and waits for the reply, if a credit of its class is free.
+    /// Sends a call and waits for the reply, if a credit for this class of calls is free.
     pub async fn call(&self, kind: Kind, body: Bytes, wait: Duration) -> Result<Bytes, CallError> {
         let peer = self.peer;
         let reply = self.ask(kind, body, wait)?;
@@ -222,7 +222,7 @@ impl Link {
     fn ask(&self, kind: Kind, body: Bytes, wait: Duration) -> Result<Answer, CallError> {
         let (peer, len, limit) = (self.peer, body.len(), MESSAGE_LEN_MAX - HEADER_LEN);
         if len > limit {
-            // The peer would close the connection, which would fail all other requests in flight.
+            // The peer would close the connection on an oversized call, failing all other requests in flight.
             return Err(CallError::CallTooLarge { peer, len, limit });
         }
         let call = self.next_call.fetch_add(1, Ordering::Relaxed);
@@ -234,7 +234,7 @@ impl Link {
         let opened = calls.open(call, kind, sender);
         opened.map_err(|CreditsSpent { limit }| CallError::CreditsSpent { peer, limit })?;
         let remaining = u32::try_from(wait.as_millis()).unwrap_or(u32::MAX);
-        // Registered before sending: the reply may arrive before the next line.
+        // Count the call before sending it, because the reply may arrive at once.
         self.outstanding.fetch_add(1, Ordering::Relaxed);
         let sent = outbox.push(&request_frame(kind, call, remaining, body));
         sent.map_err(|Closed| CallError::Unreachable { peer })?;

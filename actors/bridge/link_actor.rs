@@ -1,4 +1,4 @@
-//! The actor of a link: it reconnects whenever the connection breaks, and forwards replies.
+//! The actor of a link: reconnects whenever the connection breaks, and forwards replies.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -25,10 +25,10 @@ use super::pending_calls::PendingCalls;
 use crate::runtime::{Runtime, StoreRebuild, Stream, post_to};
 use crate::wire::{FrameReader, Outbox, ReadError, request_frame};
 
-/// The longest frame of a link: a chunk with its header, or a batch whose last item made it longer than a chunk.
+/// The longest frame of a link: a chunk with its header, or a batch whose last item exceeds the chunk size.
 pub(super) const LINK_FRAME_LEN_MAX: u32 = (2 * CHUNK_LEN + HEADER_LEN) as u32;
 
-/// Handles a peer's refusal that says this node was force-removed.
+/// The callback for a handshake that a peer refuses because this node was force-removed.
 pub type OnForceRemoved = Arc<dyn Fn(NodeId, &RequestError) + Send + Sync>;
 
 #[derive(Clone)]
@@ -62,7 +62,7 @@ impl Actor for LinkActor {
 
     fn started(&mut self, context: &mut Self::Context) {
         let task = wrap_future(self.0.clone().run());
-        // One future per incarnation: a panic in it restarts the actor.
+        // The actor runs this single future, so a panic in the future restarts the actor.
         context.spawn(task.map(|(), _: &mut Self, context| context.stop()));
     }
 }
@@ -138,7 +138,7 @@ impl LinkTask {
                 }
                 _ => {}
             }
-            // A peer that was down may refuse this node when it comes up.
+            // Log a refusal even if the outage was logged: a peer that comes back up may refuse this node.
             let refused = matches!(error, LinkError::Refused(_));
             if !logged || (refused && !logged_refusal) {
                 tracing::warn!(peer = %self.link.peer, lane = self.link.lane, %error, %address, "link down");
@@ -188,7 +188,7 @@ impl LinkTask {
         request_frame(Hello::KIND, 1, 0, encode_as(Hello::KIND, &hello)).encode(&mut bytes);
         stream.write_all(&bytes).await?;
         let mut reader = FrameReader::from_node(&mut stream, LINK_FRAME_LEN_MAX);
-        // The peer sends nothing between its welcome and the first request.
+        // The peer sends nothing between its `Welcome` and the first request.
         let welcome = self.welcomed(&reader.first_frame().await?)?;
         Ok((stream, welcome))
     }
@@ -219,7 +219,7 @@ impl LinkTask {
             incarnation: welcome.incarnation,
         });
         if !self.link.reached(address) {
-            // The link was closed or redirected while it was connecting.
+            // The link was closed or redirected while connecting.
             outbox.close();
         }
         let Link { peer, .. } = *self.link;
@@ -261,7 +261,7 @@ impl LinkTask {
             let heard = match tokio::time::timeout(interval, reader.frames(&mut frames)).await {
                 Ok(Ok(())) => true,
                 Ok(Err(error)) => return error.into(),
-                // Part of a large frame may have arrived.
+                // Received bytes count as a sign of life, since a large frame may still be incomplete.
                 Err(_) => reader.received() > received,
             };
             match silence.look(heard, outstanding) {
@@ -277,7 +277,7 @@ impl LinkTask {
         }
     }
 
-    /// A malformed reply ends the link: its operation would otherwise wait for ever.
+    /// Dispatches a reply. A malformed reply ends the link, since the reply's operation would otherwise wait for ever.
     fn dispatch(&self, frame: Frame) -> Result<(), DecodeError> {
         let Frame {
             kind,
@@ -323,8 +323,7 @@ impl LinkTask {
         let _ = waiting.send(reply);
     }
 
-    /// Sends an event to the coordinator of the link's shard, or to those of all shards that share the
-    /// link.
+    /// Sends an event to the coordinator of the link's shard, or to the coordinators of all shards that share the link.
     fn send_event(&self, event: PeerEvent) {
         let lanes = usize::from(cartwheel::limits::LINKS_PER_PEER_MAX);
         let mine = (self.shard..self.parts.coordinators.len()).step_by(lanes);

@@ -1,4 +1,4 @@
-//! Keeps a node's links in line with the member list. It is their only writer.
+//! Keeps a node's links in line with the member list. No other code changes the set of links.
 //!
 //! ```text
 //!   gossip: members ─┐                ┌─► a new link in each lane
@@ -27,9 +27,9 @@ pub struct LinkKeeper {
     pub configured: BTreeMap<NodeId, String>,
     /// The addresses learned from seeds.
     pub named: NamedBySeeds,
-    /// The owners of data.
+    /// The ring, which names the nodes that own data.
     pub ring: Snapshot<Ring>,
-    /// Starts the actor of a new link on the first shard of its lane.
+    /// Starts the actor of a new link, on the first of the shards that share the link.
     pub start: Box<dyn Fn(ShardId, Arc<Link>) + Send>,
 }
 
@@ -79,7 +79,7 @@ impl LinkKeeper {
         let links: ShardLinks = peers.iter().map(link).collect();
         let new = links.iter().filter(|(peer, _)| !present.contains_key(peer));
         let new: Vec<_> = new.map(|(_, link)| Arc::clone(link)).collect();
-        // Publish before connecting: a coordinator looks up a link as soon as it hears that the link is up.
+        // Publish the links before connecting: a coordinator looks up a link as soon as the link is reported up.
         lane.replace(links);
         new.into_iter()
             .for_each(|link| (self.start)(ShardId(number), link));

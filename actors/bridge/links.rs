@@ -9,13 +9,13 @@ use cartwheel::node::{NodeId, ShardId};
 use super::link::Link;
 use crate::runtime::Snapshot;
 
-/// The links of one lane, by peer.
+/// The links of one lane, by peer. A lane is the set of links that a shard sends over.
 pub type ShardLinks = BTreeMap<NodeId, Arc<Link>>;
 
-/// The links of every lane. Each shard has its own lane, up to the limit.
+/// The links of every lane. Each shard has its own lane, unless there are more shards than links per peer.
 ///
-/// Peers come and go, so readers keep no copy: they read the current links from the lane's snapshot, at most once per
-/// burst. Only the [`LinkKeeper`](super::LinkKeeper) writes the snapshot.
+/// Peers come and go, so readers do not cache the links. Readers load the current links from the lane's snapshot, at
+/// most once per burst. Only the [`LinkKeeper`](super::LinkKeeper) writes the snapshot.
 #[derive(Clone)]
 pub struct Links(Arc<[Snapshot<ShardLinks>]>);
 

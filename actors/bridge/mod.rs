@@ -5,8 +5,8 @@
 //!               ◄─ replies ──                              ◄═══════                ◄── of any shard
 //! ```
 //!
-//! The node that connects sends requests, the node that accepts sends replies. `Peers::call` is for
-//! everything off the hot path: one request, one reply, to this node or another.
+//! The connecting node sends requests, and the accepting node sends replies. Outside the hot path, use `Peers::call`,
+//! which sends one request to this node or a peer and waits for the reply.
 
 mod call_error;
 mod link;

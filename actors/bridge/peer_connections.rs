@@ -9,7 +9,7 @@ use crate::wire::Outbox;
 
 type Inbound = BTreeMap<NodeId, Vec<(IncarnationId, Weak<Outbox>)>>;
 
-/// The open connections by peer. A closed connection is removed when the peer opens the next.
+/// The open connections by peer. A closed connection is removed when the peer opens a new connection.
 #[derive(Default)]
 pub struct PeerConnections {
     inbound: Mutex<Inbound>,
@@ -23,7 +23,7 @@ impl PeerConnections {
         connections.push((incarnation, Arc::downgrade(outbox)));
     }
 
-    /// Closes the connections of every incarnation except the one that replies at the peer's address.
+    /// Closes a peer's connections, except for those of the incarnation that replies at the peer's address.
     pub fn end_others(&self, peer: NodeId, at_address: IncarnationId) {
         let mut inbound = self.inbound();
         let Some(connections) = inbound.get_mut(&peer) else {

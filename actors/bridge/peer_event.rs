@@ -1,4 +1,4 @@
-//! Events of a link, for the coordinators that send over it.
+//! Events of a link, for the coordinators that use the link.
 
 use actix::Message;
 use cartwheel::message::replica::{Forwarded, ReplicaGot, ReplicaStored};
@@ -9,7 +9,7 @@ use cartwheel::node::{NodeId, OperationId};
 #[rtype(result = "()")]
 pub enum PeerEvent {
     Up(NodeId),
-    /// The link is down; requests in flight on it get no reply.
+    /// The link is down, and its requests in flight get no reply.
     Down(NodeId),
     /// The results of writes.
     Stored(NodeId, ReplicaStored),
@@ -35,7 +35,7 @@ impl PeerEvent {
         }
     }
 
-    /// The part of the event for one shard.
+    /// The items of the event that belong to one shard.
     pub fn only_for(&self, shard: usize) -> Self {
         let mine = |operation: &OperationId| usize::from(operation.shard) == shard;
         match self {

@@ -20,12 +20,12 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 pub struct Peers {
     node: NodeId,
     links: Snapshot<ShardLinks>,
-    /// Set once, by the node: the handlers call nodes themselves.
+    /// The local handlers. They are set after construction, because the handlers themselves need `Peers`.
     router: Arc<OnceLock<Arc<Router>>>,
     callers: Callers,
 }
 
-/// The sender of the calls, which determines the kinds allowed.
+/// Who makes the calls (the node or an extension), which determines the allowed message kinds.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Callers {
     Node,
@@ -42,7 +42,7 @@ impl Peers {
         }
     }
 
-    /// Sets the handlers of calls to this node.
+    /// Sets the handlers for calls that this node makes to itself.
     pub fn handle_locally(&self, router: Router) -> Arc<Router> {
         Arc::clone(self.router.get_or_init(|| Arc::new(router)))
     }
@@ -59,7 +59,7 @@ impl Peers {
         self.node
     }
 
-    /// The currently known peers: the members of the layout, and nodes that wait to join it.
+    /// The currently known peers: the members of the layout, and nodes that are waiting to join.
     pub fn nodes(&self) -> impl Iterator<Item = NodeId> + use<> {
         let nodes: Vec<NodeId> = self.links.read().keys().copied().collect();
         nodes.into_iter()
@@ -69,7 +69,7 @@ impl Peers {
         self.links.read().get(&peer).cloned()
     }
 
-    /// Calls a node: locally without encoding, or over its link.
+    /// Calls a node. A call to this node is not encoded; a call to a peer goes over the peer's link.
     pub async fn call<M>(&self, node: NodeId, message: M) -> Result<M::Reply, CallError>
     where
         M: Message + 'static,

@@ -1,8 +1,8 @@
-//! Calls in flight on one connection, and their credits: one class for nodes, and one for extensions,
-//! which must not block the calls of nodes.
+//! The calls in flight on one connection, and their credits. Node calls and extension calls have separate credits, so
+//! that extensions can't block the calls of nodes.
 //!
-//! A credit comes back with the reply or with the end of the connection, not when the caller stops
-//! waiting: until then the peer works on the call.
+//! A credit is released when the reply arrives or the connection ends. A caller that stops waiting does not release its
+//! credit, because the peer is still working on the call.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ use super::call_error::CallError;
 /// The caller that waits for a reply.
 pub(super) type Waiting = oneshot::Sender<Result<Bytes, CallError>>;
 
-/// Calls in flight by id. Dropping them fails the calls.
+/// The calls in flight, by id. Dropping this struct fails the calls.
 #[derive(Default)]
 pub(super) struct PendingCalls {
     waiting: BTreeMap<u64, (Kind, Waiting)>,

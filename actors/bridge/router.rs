@@ -19,13 +19,13 @@ type Reply<T> = LocalBoxFuture<'static, Result<T, RequestError>>;
 /// Metadata of a request.
 #[derive(Clone, Copy, Debug)]
 struct Envelope {
-    /// Its encoded length, if it came encoded.
+    /// The encoded length of the request; `None` for a local call.
     len: Option<usize>,
     /// The time that the sender waits for the reply.
     wait: Duration,
 }
 
-/// A request as a message to the actor that handles it.
+/// A request, wrapped as a message for the handling actor.
 pub struct Call<M>(pub M);
 
 impl<M: Message<Reply: 'static>> actix::Message for Call<M> {
@@ -38,7 +38,7 @@ pub struct Router {
 }
 
 impl Router {
-    /// Adds the handler of a message. A later one for the same kind replaces it.
+    /// Adds the handler of a message kind, replacing any earlier handler of that kind.
     pub fn route<M, F>(&mut self, handler: impl Fn(M) -> F + Send + Sync + 'static)
     where
         M: Message + 'static,

@@ -1,4 +1,4 @@
-//! Seeds: a node asks a seed for the addresses of all members, over the client protocol.
+//! Seeds: a starting node fetches the addresses of all members from a seed node, over the client protocol.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,7 +23,7 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
 /// A member of the cluster that a node joins.
 #[derive(Clone)]
 pub struct Seed {
-    /// Its client address.
+    /// The seed's client address.
     pub address: String,
     pub cluster: ClusterId,
     /// The node that joins.
@@ -49,7 +49,7 @@ enum SeedError {
 }
 
 impl Seed {
-    /// The other nodes of the cluster, with their bridge addresses. Retries until the seed replies.
+    /// Fetches the other nodes of the cluster with their bridge addresses. Retries until the seed replies.
     pub async fn members(self) -> Vec<(NodeId, String)> {
         let mut is_logged = false;
         loop {

@@ -27,12 +27,12 @@ pub(super) fn routes(node: NodeId, actor: &Addr<RingActor>, router: &mut Router)
     });
 }
 
-/// Casts a vote. Replies with the node's layout once the vote is saved, or with `None` if the node can't cast it.
+/// Casts a vote. Replies with the node's layout once the vote is saved, or with `None` if the vote is not allowed.
 #[derive(Message)]
 #[rtype(result = "Result<Option<LayoutState>, RequestError>")]
 pub(super) struct CastVote {
     pub(super) vote: ChangeVote,
-    /// If false, only repeats a vote that the node cast before a restart.
+    /// If false, the node casts no new vote, and only repeats a vote from before a restart.
     pub(super) is_new: bool,
 }
 

@@ -1,6 +1,6 @@
 //! The actor that measures the offsets of the peers' clocks.
 //!
-//! Coordinators read its snapshot. A restart keeps the newest one, and measures again.
+//! Coordinators read the offsets from a snapshot. A restarted actor keeps the newest snapshot, and measures again.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,16 +16,16 @@ use futures::future::join_all;
 use crate::bridge::{Peers, Router};
 use crate::runtime::{Clock, Snapshot};
 
-/// The time between two rounds. Clocks drift far more slowly than by the limit per round.
+/// The time between two rounds of measurements. In this time a clock drifts by far less than the allowed offset.
 const ROUND: Duration = Duration::from_secs(3);
 
-/// The interval while too few members reply. Until enough do, this node holds its write timestamps back.
+/// The interval until a majority verifies this node's clock. Until then, write timestamps are capped.
 const UNVERIFIED_ROUND: Duration = Duration::from_millis(500);
 
 #[derive(Clone)]
 pub struct ClockWatch {
     pub peers: Peers,
-    /// The members: a majority of them verifies the local clock.
+    /// The ring, for the members: a majority of the members must verify the local clock.
     pub ring: Snapshot<Ring>,
     pub clock: Arc<dyn Clock>,
     /// The measured offsets, as coordinators read them.
@@ -81,7 +81,7 @@ impl ClockWatch {
 
     async fn ask(&self, peer: NodeId) -> Option<(NodeId, ClockExchange)> {
         let asked = self.clock.now();
-        // A peer that is down is measured in the next round.
+        // A peer that is down is measured again in the next round.
         let ClockReading { wall_ms } = self.peers.call(peer, ClockQuery).await.ok()?;
         let exchange = ClockExchange {
             asked,
@@ -104,7 +104,7 @@ impl Actor for ClockWatch {
     type Context = Context<Self>;
 
     fn started(&mut self, context: &mut Self::Context) {
-        // One future per incarnation: a panic in it restarts the actor.
+        // The actor runs this single future, so a panic in the future restarts the actor.
         context.spawn(actix::fut::wrap_future(self.clone().run()));
     }
 }

@@ -16,7 +16,7 @@ pub struct ClusterClock {
 }
 
 impl ClusterClock {
-    /// The time that a message was in flight.
+    /// How long ago a message was sent, by the cluster time.
     pub fn age_ms(&self, sent: WallTime) -> u64 {
         self.now().0.saturating_sub(sent.0)
     }

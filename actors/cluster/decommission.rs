@@ -14,8 +14,8 @@ use crate::runtime::Snapshot;
 
 const CHECK_EVERY: Duration = Duration::from_secs(1);
 
-/// Consecutive checks that a node passes before it shuts down. Meanwhile the members save its report, clients learn the
-/// layout, and an operator who waits at this node sees the layout change finish.
+/// How many consecutive checks a decommissioned node passes before shutting down. The delay lets the members save the
+/// node's report, clients learn the layout, and an operator connected to this node see the layout change finish.
 const CHECKS: u32 = 10;
 
 pub struct Decommission {

@@ -1,7 +1,7 @@
 //! Shuts down a force-removed node: the cluster has continued without it (decision 52).
 //!
-//! The node keeps its data but never serves again: its clients would read stale values, and several such nodes could
-//! commit layouts of their own (split brain).
+//! A force-removed node keeps its data but never serves again. Otherwise its clients would read stale values, and
+//! several force-removed nodes could commit layouts of their own (split brain).
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -18,17 +18,17 @@ use super::ring::{RingActor, Saved};
 use crate::bridge::OnForceRemoved;
 use crate::runtime::{Snapshot, StoreRebuild, read_metadata};
 
-/// The key of the reason in the metadata column family.
+/// The key under which the metadata column family stores why the node was force-removed.
 const KEY: &[u8] = b"declared-lost";
 
-/// Shuts the node down once a peer refuses it as force-removed.
+/// Shuts the node down once a peer reports that the node was force-removed.
 #[derive(Clone)]
 pub struct ForceRemoved {
     pub ring: Snapshot<Ring>,
     pub members: Members,
     /// Whether the store is rebuilding.
     pub rebuild: Arc<StoreRebuild>,
-    /// Saves the reason.
+    /// Saves the reason for the shutdown.
     pub ring_actor: Addr<RingActor>,
     /// Shuts the node down.
     pub fatal: Arc<dyn Fn(&str) + Send + Sync>,
@@ -45,15 +45,15 @@ impl ForceRemoved {
         })
     }
 
-    /// Shuts this node down because a peer has force-removed it; permanently, unless its store is rebuilding. The node
+    /// Shuts this node down because a peer has force-removed it, permanently unless the store is rebuilding. This node
     /// keeps running if it has itself committed a layout without other members, or has removed the peer.
     async fn end_node(&self, peer: NodeId, lineage: &[u64], reason: String) {
         let ends = self.ring.read().layout().lineage().ends_for(lineage);
         if !ends || self.members.current().list().is_lost(peer) {
             return;
         }
-        // A node that has lost its disk may have followed another lineage before. It shuts down too, since clients must
-        // not write to it now, but may restart where only nodes of that lineage reach it.
+        // A node that has lost its disk may have belonged to another lineage. Such a node shuts down too, so that
+        // clients can't write to it, but may be restarted where only nodes of its own lineage reach it.
         if !self.rebuild.is_rebuilding() {
             let saved = self.ring_actor.send(SaveReason(reason.clone())).await;
             let saved = saved.map_err(|error| error.to_string());
@@ -65,7 +65,7 @@ impl ForceRemoved {
     }
 }
 
-/// Why the node may not start; `None` unless it was force-removed.
+/// Why the node may not start; `None` unless the node was force-removed.
 pub fn reason_of_loss(store: &dyn ReplicaStore) -> Result<Option<String>, StoreError> {
     read_metadata(store, KEY, "force-removal reason", |reason| {
         Ok::<_, Infallible>(String::from_utf8_lossy(reason).into_owned())

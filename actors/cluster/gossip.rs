@@ -6,8 +6,8 @@
 //!             ── MembersPush: what the peer lacks ─►
 //! ```
 //!
-//! Once a round it exchanges lists with a few peers, which `src/membership/` chooses. A restart keeps the
-//! newest list; exchanges in flight are lost, and later rounds repeat them.
+//! In each round the actor exchanges member lists with a few peers, which `src/membership/` chooses. A restarted actor
+//! keeps the newest list, and later rounds repeat the interrupted exchanges.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -32,21 +32,21 @@ use crate::runtime::{Clock, Snapshot, post};
 const EXCHANGE_TIME: Duration = Duration::from_secs(1);
 
 pub struct GossipParts {
-    /// Saves the list.
+    /// Saves the member list.
     pub ring_actor: Addr<RingActor>,
-    /// For the disk usage.
+    /// The store, for its disk usage.
     pub store: Weak<dyn ReplicaStore>,
     pub peers: Peers,
     pub clock: Arc<dyn Clock>,
-    /// Chooses peers.
+    /// The randomness for choosing gossip peers.
     pub entropy: Box<dyn Entropy + Send>,
     /// The time between two rounds.
     pub round: Duration,
-    /// The newest list, for all readers.
+    /// Publishes the newest member list to all readers.
     pub snapshot: Snapshot<Gossip>,
     /// Opens links to new members.
     pub links: LinkKeeper,
-    /// Asked for the members at the start, and while a link is down.
+    /// The seeds, which are asked for the members at the node's start and while a link is down.
     pub seeds: Vec<Seed>,
 }
 
@@ -56,20 +56,20 @@ pub struct GossipActor {
 }
 
 impl GossipActor {
-    /// An actor that resumes from the snapshot.
+    /// Creates the actor, which resumes from the member list in the snapshot.
     pub fn new(parts: GossipParts) -> Self {
         let gossip = Gossip::clone(&parts.snapshot.read());
         Self { parts, gossip }
     }
 
-    /// Adds the handlers of exchanges that peers begin.
+    /// Adds the handlers for gossip exchanges that peers start.
     pub fn routes(node: NodeId, actor: &Addr<Self>, router: &mut Router) {
         router.to_actor::<MembersPull, _>(node, actor);
         router.to_actor::<MembersPush, _>(node, actor);
     }
 
-    /// Begins a round, and schedules the next a whole interval later, so that a process pause causes no burst of
-    /// rounds.
+    /// Begins a gossip round. The next round is scheduled a whole interval later, so that a paused process does not
+    /// catch up with a burst of rounds.
     fn round(&mut self, context: &mut Context<Self>) {
         context.run_later(self.parts.round, Self::round);
         let now = self.parts.clock.now();
@@ -83,7 +83,7 @@ impl GossipActor {
         }
     }
 
-    /// Resolves a contact to a peer. Nodes have links to all seeds from the start.
+    /// Resolves a gossip contact to a peer. A node has links to all its seeds from the start.
     fn peer(&self, contact: &Contact) -> Option<NodeId> {
         let peers = &self.parts.peers;
         match contact {
@@ -101,14 +101,14 @@ impl GossipActor {
         let pull = async move { peers.call(peer, MembersPull { digest }).await };
         let pulled = wrap_future(pull).map(move |pulled, actor: &mut Self, context| match pulled {
             Ok(pulled) => actor.push(peer, pulled, context),
-            // The silence of a peer raises its phi, and a later round repeats the exchange.
+            // No action needed: the failure detector notices a silent peer, and a later round repeats the exchange.
             Err(CallError::Unreachable { .. }) => {}
             Err(error) => tracing::debug!(%peer, %error, "could not gossip with a peer"),
         });
         context.spawn(pulled);
     }
 
-    /// Merges the peer's newer entries, and sends the peer the entries that it lacks.
+    /// Merges the peer's newer entries, and sends the peer the entries that the peer lacks.
     fn push(&mut self, peer: NodeId, pulled: MembersPulled, context: &mut Context<Self>) {
         self.merge(pulled.newer);
         let newer = self.answer(&pulled.digest);
@@ -123,7 +123,7 @@ impl GossipActor {
         context.spawn(wrap_future(push));
     }
 
-    /// Asks a seed until it replies.
+    /// Asks a seed for the members, and retries until the seed replies.
     fn ask(seed: Seed, context: &mut Context<Self>) {
         let named = wrap_future(seed.clone().members());
         context.spawn(named.map(move |members, actor: &mut Self, context| {
@@ -241,7 +241,7 @@ impl Handler<ExchangeAll> for GossipActor {
     }
 }
 
-/// Publishes this node's progress in the layout change.
+/// Publishes this node's progress in the current layout change by gossip.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct Report(pub Progress);
@@ -255,7 +255,7 @@ impl Handler<Report> for GossipActor {
     }
 }
 
-/// Changes the state of a member for an operator.
+/// Changes the state of a member on an operator's command.
 #[derive(Message)]
 #[rtype(result = "Result<(), UnknownMember>")]
 pub struct ChangeState(pub NodeId, pub MemberState);

@@ -9,7 +9,7 @@ use cartwheel::ring::Ring;
 use super::layout_sync::AskForBuckets;
 use crate::runtime::Snapshot;
 
-/// Bucket lookup for requests: a node that was down fetches new buckets before it reports a bucket as missing.
+/// Bucket lookup for requests. Before reporting a bucket as missing, the node asks its peers for new buckets.
 #[derive(Clone)]
 pub struct KnownBuckets {
     /// The ring, with the buckets that this node knows.
@@ -19,7 +19,7 @@ pub struct KnownBuckets {
 }
 
 impl KnownBuckets {
-    /// A ring that has the bucket. The bucket is reported missing only after a majority of the members has replied.
+    /// Returns a ring that has the bucket. A bucket is reported missing only after a majority of members has replied.
     pub async fn ring_of(&self, bucket: &str) -> Result<Arc<Ring>, RequestError> {
         let is_unknown = || self.ring.read().bucket(bucket).is_err();
         if is_unknown()

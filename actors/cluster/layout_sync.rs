@@ -1,7 +1,7 @@
 //! The actor that keeps this node's layout up to date.
 //!
-//! It fetches the layout of a peer that may know a new bucket, and runs the loop of `phases.rs`. A restart loses the
-//! requests in flight; the next message or round repeats them.
+//! The actor fetches the layout of any peer that may know a new bucket, and runs the loop in `phases.rs`. If the actor
+//! restarts, the next message or round repeats the interrupted requests.
 
 use std::time::Duration;
 
@@ -27,13 +27,13 @@ const REPEAT_AFTER: Duration = Duration::from_millis(100);
 /// The delay before a starting node retries a silent peer.
 const RETRY_AFTER: Duration = Duration::from_millis(50);
 
-/// The delay after all peers were asked: a client may keep sending a misspelled bucket name.
+/// The minimum interval between queries of all peers, since a client may keep sending a misspelled bucket name.
 const ASK_AGAIN_AFTER: Duration = Duration::from_millis(250);
 
-/// The timeout for a peer's layout while requests wait for it.
+/// The timeout for fetching a peer's layout while client requests are waiting.
 const ASK_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Fetches buckets from peers and hands them to the ring.
+/// Fetches buckets from peers and passes the buckets to the ring actor.
 #[derive(Clone)]
 pub struct LayoutSource {
     pub peers: Peers,
@@ -44,7 +44,7 @@ pub struct LayoutSource {
 }
 
 impl LayoutSource {
-    /// Fetches the layout of every peer, with its buckets, and waits at most `wait` for each.
+    /// Fetches the layout of every peer, with its buckets, and waits at most `wait` for each peer.
     pub async fn fetch_all(&self, wait: Duration) {
         let fetches = self.peers.nodes().map(|peer| async move {
             let fetched = async {
@@ -53,19 +53,19 @@ impl LayoutSource {
                     tokio::time::sleep(RETRY_AFTER).await;
                 }
             };
-            // A peer that is down gets the request when its link is up.
+            // A peer that is down gets the request once the link to the peer is up.
             let _ = tokio::time::timeout(wait, fetched).await;
         });
         futures::future::join_all(fetches).await;
     }
 
-    /// Fetches the peers' layouts until a majority of the members has replied: every bucket is known to one of them.
-    /// The error is the reply to a request for a bucket that this node does not know.
+    /// Fetches the peers' layouts until a majority of the members has replied, since any majority knows every bucket.
+    /// On failure, requests for unknown buckets get the returned error.
     pub async fn ask_all(&self) -> Result<(), RequestError> {
         loop {
             let ring = self.ring.current();
             self.ask_members(&ring).await?;
-            // The members of a newer epoch may know more.
+            // If the replies brought a newer epoch, ask again: that epoch's members may know more buckets.
             if self.ring.read().layout().view().epoch == ring.layout().view().epoch {
                 return Ok(());
             }
@@ -89,7 +89,7 @@ impl LayoutSource {
         Ok(())
     }
 
-    /// Fetches the layout of a peer, with all buckets that it knows.
+    /// Fetches the layout of a peer, which includes all buckets that the peer knows.
     async fn fetch(&self, peer: NodeId) -> Result<(), CallError> {
         let state = self.peers.call(peer, LayoutPull).await?;
         let is_news = {
@@ -140,8 +140,8 @@ impl LayoutSyncActor {
         }
     }
 
-    /// Queries all peers once for all waiting requests. Later requests wait for the next query: their bucket may have
-    /// been created after the peers replied.
+    /// Queries all peers once for all waiting requests. A request that arrives later waits for the next query, because
+    /// its bucket may have been created after the peers replied.
     fn ask(&mut self, context: &mut Context<Self>) {
         self.is_asking = !self.waiting.is_empty();
         if !self.is_asking {
@@ -151,7 +151,7 @@ impl LayoutSyncActor {
         let asked = async move {
             let asked = source.ask_all().await;
             for waiting in waiting {
-                // The request may have ended.
+                // The request may have stopped waiting.
                 let _ = waiting.send(asked.clone());
             }
         };
@@ -177,7 +177,7 @@ impl LayoutSyncActor {
                 });
             }
         });
-        // At most one per peer.
+        // At most one fetch per peer is in flight.
         context.spawn(fetched);
     }
 }

@@ -19,28 +19,28 @@ pub struct Members {
 }
 
 impl Members {
-    /// The newest list and heartbeats, without a message to the actor.
+    /// Reads the newest member list and heartbeats, without sending a message to the gossip actor.
     pub fn current(&self) -> Arc<Gossip> {
         self.snapshot.current()
     }
 
-    /// Exchanges lists with every peer that replies within a second.
+    /// Exchanges member lists with every peer that replies within a second.
     ///
-    /// The error means that the actor has restarted.
+    /// The error means that the gossip actor has restarted.
     pub async fn exchange_all(&self) -> Result<(), MailboxError> {
         self.actor.send(ExchangeAll).await
     }
 
-    /// Adds entries that an operator has changed. Gossip spreads them to all nodes.
+    /// Adds member entries that an operator has changed. Gossip spreads the entries to all nodes.
     ///
-    /// The error means that the actor has restarted, and the entries may be lost.
+    /// The error means that the gossip actor has restarted, and the entries may be lost.
     pub async fn add(&self, newer: Vec<Member>) -> Result<(), MailboxError> {
         self.actor.send(Call(MembersPush { newer })).await.map(drop)
     }
 
-    /// Changes the state of a member for an operator. Gossip spreads the command to all nodes.
+    /// Changes the state of a member on an operator's command. Gossip spreads the command to all nodes.
     ///
-    /// The outer error means that the actor has restarted, and the command may be lost.
+    /// The outer error means that the gossip actor has restarted, and the command may be lost.
     pub async fn change_state(
         &self,
         node: NodeId,

@@ -5,7 +5,7 @@
 //!                                      └► a newer epoch ─► LayoutPull from the node that has it
 //! ```
 //!
-//! The logic is in `src/cluster/phases.rs`. A restart loses a step, which the next round repeats.
+//! The logic is in `src/cluster/phases.rs`. If the actor restarts, the next round repeats the interrupted step.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -57,7 +57,7 @@ impl Phases {
         }
     }
 
-    /// Confirms the layout change once its new owners are ready. Returns its epoch if it is newly confirmed.
+    /// Confirms the layout change once the new owners are ready. Returns the epoch if this call has confirmed it.
     async fn confirm(&self, confirmed: u64) -> Option<u64> {
         let ring = self.ring.current();
         let View { epoch, phase } = ring.layout().view();

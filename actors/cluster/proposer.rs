@@ -13,7 +13,7 @@ use futures::stream::FuturesUnordered;
 
 use crate::bridge::Peers;
 
-/// The attempts per request: another proposer may preempt an attempt.
+/// The most Paxos attempts per request. Another proposer may preempt an attempt.
 const ATTEMPTS: usize = 10;
 
 /// The longest backoff between attempts.
@@ -28,7 +28,7 @@ pub enum ProposalError {
     /// Too few members can vote.
     #[error(transparent)]
     Missing(#[from] VotersMissing),
-    /// Competing proposals preempted every attempt.
+    /// Competing proposals preempted every Paxos attempt.
     #[error("{ATTEMPTS} attempts were preempted by other proposals: try again")]
     Preempted,
 }
@@ -50,7 +50,7 @@ pub struct Proposer<'a> {
 }
 
 impl Proposer<'_> {
-    /// Returns the chosen epoch, which may be another proposer's, and its ballot.
+    /// Runs Paxos. Returns the chosen epoch, which may come from another proposer, and the winning ballot.
     pub async fn propose(
         mut self,
         epoch: Epoch,
@@ -72,7 +72,7 @@ impl Proposer<'_> {
         Err(ProposalError::Preempted)
     }
 
-    /// Drives a proposal to its end.
+    /// Runs one Paxos attempt until the proposal is chosen or fails.
     async fn attempt(&self, after: Revision, mut proposal: Proposal<Epoch>) -> ProposalStep<Epoch> {
         let mut replies = FuturesUnordered::new();
         loop {
@@ -91,7 +91,7 @@ impl Proposer<'_> {
         }
     }
 
-    /// Sends a request to a voter. The result applies the voter's reply to the proposal.
+    /// Sends a request to a voter. Returns a closure that applies the voter's reply to the proposal.
     async fn ask(
         &self,
         voter: NodeId,

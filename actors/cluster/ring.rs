@@ -1,6 +1,6 @@
 //! The actor that owns the ring: layout and buckets.
 //!
-//! It is the ring's only writer; all others read the snapshot. A restart rereads the store.
+//! Only this actor writes the ring; all other actors read a snapshot. After a restart the actor rereads the store.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use tokio::sync::oneshot;
 
 use crate::runtime::{Completions, Locked, Sink, Snapshot, read_metadata};
 
-/// The ring's id in the committer; no shard has this number.
+/// The shard id under which the ring actor submits writes to the committer. No real shard has this id.
 const RING_SHARD: ShardId = ShardId(u16::MAX);
 
 type Fatal = Arc<dyn Fn(&str) + Send + Sync>;
@@ -38,12 +38,12 @@ pub struct RingActor {
     saving: Option<LayoutState>,
     waiting: BTreeMap<Ticket, oneshot::Sender<Result<(), StoreError>>>,
     next_ticket: u64,
-    /// Shuts the node down, once. A replica would do so at its next write, but a node without data never writes.
+    /// Shuts the node down once if the store fails. Replicas notice only at a write, and an empty node never writes.
     store_failed: Option<Fatal>,
 }
 
 impl RingActor {
-    /// Starts from the given ring, updated with the stored layout.
+    /// Creates the actor from the given ring, updated with the layout in the store.
     pub fn new(
         node: NodeId,
         ring: Snapshot<Ring>,
@@ -157,7 +157,7 @@ impl Handler<Completions> for RingActor {
 /// The reply to a request that waits for the disk.
 pub(super) type Saved<T> = actix::ResponseFuture<Result<T, RequestError>>;
 
-/// Adopts a layout once it is saved, unless this node has a newer one.
+/// Saves and then adopts a layout, unless this node has a newer layout.
 #[derive(Message)]
 #[rtype(result = "Result<(), RequestError>")]
 pub struct Follow(pub LayoutState);
@@ -190,7 +190,7 @@ impl Handler<Follow> for RingActor {
                 Err(RequestError::LayoutRefused { cause })
             }));
         }
-        // A layout that was submitted to the store is never undone.
+        // A layout that was already submitted to the store is never replaced by an older layout.
         let state = known.heard(state).unwrap_or(known);
         if self
             .ring

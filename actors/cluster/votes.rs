@@ -1,4 +1,4 @@
-//! The Paxos acceptor for layouts. Each vote is saved before its reply. The logic is in `src/cluster/voter.rs`.
+//! The Paxos acceptor for layouts. Each vote is saved before the reply is sent. The logic is in `src/cluster/voter.rs`.
 
 use actix::fut::wrap_future;
 use actix::{Context, Handler, Message, ResponseActFuture};
@@ -43,7 +43,7 @@ impl RingActor {
         })
     }
 
-    /// Replies once the vote is saved. Later requests see it at once.
+    /// Casts a Paxos vote, and replies once the vote is saved. Later requests see the vote at once.
     fn cast<T: 'static>(
         &mut self,
         after: Revision,
@@ -86,7 +86,7 @@ impl Handler<Call<LayoutAccept>> for RingActor {
     }
 }
 
-/// Adopts an epoch that was chosen at a ballot of this node's proposal.
+/// Adopts an epoch that Paxos has chosen in a proposal of this node, with the winning ballot.
 #[derive(Message)]
 #[rtype(result = "Result<(), RequestError>")]
 pub struct FollowChosen(pub LayoutState, pub Ballot);

@@ -1,7 +1,7 @@
-//! The incarnation of an extension's actor that replied to a message, or dropped it without a reply.
+//! Finds out which incarnation of an extension's actor replied to a message, or dropped the message.
 //!
-//! A message may stay in the mailbox across a restart, and its sender may see the reply later still. The
-//! sender's waker is called at the moment of the reply or drop, so the incarnation is read there.
+//! A message may stay in the mailbox across a restart, and the sender may see the reply even later. The sender's waker
+//! is called at the moment of the reply or the drop, so the waker records the incarnation.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -14,14 +14,14 @@ use tokio::task::unconstrained;
 
 use super::runtime_state::{Incarnation, RuntimeState};
 
-/// Waits for a reply, and returns the incarnation that has sent or dropped it.
+/// Waits for a reply, and also returns the incarnation that has sent the reply or dropped the message.
 pub(super) async fn with_incarnation<F: Future>(
     state: &Arc<RuntimeState>,
     reply: F,
 ) -> (F::Output, Incarnation) {
     let witness = Witness::new(state);
     let waker = Waker::from(Arc::clone(&witness));
-    // Unconstrained: a spent task budget calls the waker as well, later than the drop.
+    // Disable tokio's task budget: a spent budget would call the waker again, after the message was dropped.
     let mut reply = pin!(unconstrained(reply));
     let reply = poll_fn(|task| {
         witness.waiting.register(task.waker());

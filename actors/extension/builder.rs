@@ -25,7 +25,7 @@ use super::supervisor::ExtensionSupervisor;
 use crate::bridge::Router;
 use crate::runtime::{Mailbox, Shards};
 
-/// An extension, for any number of nodes.
+/// The definition of an extension, which any number of nodes can start.
 #[derive(Clone)]
 pub struct Extension {
     pub(super) name: &'static str,
@@ -38,14 +38,14 @@ type Prepare = dyn Fn(Arc<RuntimeState>, toml::Table) -> Result<Box<dyn Prepared
     + Send
     + Sync;
 
-/// The settings of an extension that has none.
+/// The settings type for an extension without settings.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct NoSettings {}
 
 impl Extension {
-    /// Builds an extension from its name and the factory of its actor. The factory runs once per node,
-    /// before the listeners open, on the extension's thread; it runs again only if it panics. The
+    /// Builds an extension from its name and the factory of its actor. The factory runs once per node, before the
+    /// listeners open, on the extension's thread; the factory runs again only after a panic in the factory. The
     /// settings come from `[extensions.NAME]` in the configuration.
     #[allow(clippy::new_ret_no_self)] // A builder, as with the client.
     pub fn new<A, S>(
@@ -69,7 +69,7 @@ impl Extension {
         }
     }
 
-    /// The name of its configuration section, column family and status line.
+    /// The extension's name, which also names its configuration section, column family and status line.
     pub fn name(&self) -> &'static str {
         self.name
     }
@@ -121,15 +121,15 @@ where
         self
     }
 
-    /// Declares a message that the actor sends to other nodes and another extension handles. A node
-    /// without that extension does not start, since all nodes run the same extensions.
+    /// Declares a message that the actor sends to other nodes and another extension handles. All nodes run the same
+    /// extensions, so a node without the handling extension refuses to start.
     pub fn asks<M: Message>(mut self) -> Self {
         self.asked.push(declaration::<M>(self.name, Reach::Nodes));
         self
     }
 
-    /// Sends the actor each record that this node's replicas accept. At most `records_max` records are
-    /// queued; the actor gets the number of records dropped beyond that.
+    /// Sends the actor each record that this node's replicas accept. At most `records_max` records are queued; further
+    /// records are dropped, and the actor is told how many.
     pub fn observes(mut self, records_max: usize) -> Self
     where
         A: Handler<Observed>,
@@ -189,7 +189,7 @@ pub(super) trait Prepared {
     /// Registers a handler for each message of the extension.
     fn routes(&self, shards: &Arc<dyn Shards>, router: &mut Router);
 
-    /// The feed for accepted records, if it observes.
+    /// The feed of accepted records, if the extension observes records.
     fn feed(&self) -> Option<Arc<ObserverFeed>>;
 
     /// Reads the state of the actor for the status of the node.

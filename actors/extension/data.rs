@@ -20,9 +20,8 @@ use crate::runtime::EntropySource;
 use crate::shard::ShardDispatcher;
 use crate::wire::ReplyTo;
 
-/// Access to the cluster's keys through this node's coordinators, with the same rules, deadlines and
-/// errors as for a client. Clones share the extension's credits. An abandoned request keeps its credit
-/// until it is over.
+/// Access to the cluster's keys through this node's coordinators, with the same rules, deadlines and errors as for a
+/// client. Clones share the extension's credits. An abandoned request keeps its credit until the request ends.
 #[derive(Clone)]
 pub struct Data {
     shards: Arc<ShardDispatcher>,
@@ -50,7 +49,7 @@ impl Data {
         }
     }
 
-    /// Returns a clone with another timeout per request.
+    /// Returns a clone with a different timeout per request.
     pub fn within(&self, timeout: Duration) -> Self {
         let timeout = timeout.min(REQUEST_TIMEOUT_MAX);
         Self {
@@ -72,7 +71,7 @@ impl Data {
         .await
     }
 
-    /// Writes a key. The context is that of the values to replace, or empty for a blind write.
+    /// Writes a key. Pass the context of the values to replace, or an empty context for a blind write.
     pub async fn put(
         &self,
         bucket: &str,
@@ -145,7 +144,7 @@ impl Data {
         decoded(self.request(KeyRequest::Get(get)).await?.into_got())
     }
 
-    /// Writes a key, with all options. A retry with the same request id is the same write.
+    /// Writes a key, with all options. A retry with the same request id counts as the same write.
     pub async fn send_put(&self, put: Put) -> Result<PutDone, RequestError> {
         decoded(self.request(KeyRequest::Put(put)).await?.into_put())
     }
@@ -159,8 +158,8 @@ impl Data {
         )
     }
 
-    /// The context of exactly the values of an accepted record: a write with it replaces them, a delete
-    /// removes them, and newer values stay.
+    /// Returns a context that covers exactly the values of an accepted record. A put with this context replaces these
+    /// values, and a delete removes them. Newer values are not affected.
     pub fn context_of(&self, accepted: &Accepted) -> Result<Bytes, RecordError> {
         let context = accepted.record()?.context();
         Ok(context.seal(&self.secret, accepted.bucket(), &accepted.key()))
@@ -196,7 +195,7 @@ impl Data {
     }
 }
 
-/// The reply of another node may be malformed.
+/// Converts a decoding error into a request error: the reply of another node may be malformed.
 fn decoded<T>(reply: Result<T, DecodeError>) -> Result<T, RequestError> {
     reply.map_err(|error| RequestError::Malformed {
         kind: error.kind.0,

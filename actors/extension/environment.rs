@@ -12,7 +12,7 @@ use crate::supervision::Supervision;
 pub struct Environment {
     /// Counts restarts.
     pub supervision: Arc<Supervision>,
-    /// Stores their column families.
+    /// Stores the extensions' column families.
     pub store: Arc<dyn ReplicaStore>,
     /// Runs each extension on its own thread.
     pub shards: Arc<dyn Shards>,

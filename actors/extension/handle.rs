@@ -25,12 +25,12 @@ pub struct NodeHandle {
 }
 
 impl NodeHandle {
-    /// This node.
+    /// The id of this node.
     pub fn id(&self) -> NodeId {
         self.node
     }
 
-    /// Every node that can be called, including this one; [`Peers::nodes`] excludes it.
+    /// Calls any node, including this node. [`Peers::nodes`] lists only the other nodes.
     pub fn peers(&self) -> &Peers {
         &self.peers
     }
@@ -45,7 +45,7 @@ impl NodeHandle {
         &self.store
     }
 
-    /// The policy of a bucket, from the id that records carry.
+    /// Looks up the policy of a bucket by the bucket id that records carry.
     pub fn bucket(&self, id: BucketId) -> Option<Arc<Bucket>> {
         self.ring.current().bucket_of(id).cloned()
     }

@@ -1,7 +1,7 @@
 //! Requests to an extension's actor, from any thread.
 //!
-//! A sender waits on its own event loop; the actor's work runs on the extension's thread. An actor that
-//! blocks delays only its own requests.
+//! A sender waits on its own event loop, while the actor's work runs on the extension's thread. An actor that blocks
+//! delays only its own requests.
 
 use std::sync::Arc;
 
@@ -33,7 +33,7 @@ impl<A: Actor> Clone for MailboxProxy<A> {
 }
 
 impl<A: Actor<Context = Context<A>>> MailboxProxy<A> {
-    /// Sends a request of `bytes` bytes to the actor. Its slot is held until the handler has ended,
+    /// Sends a request of `bytes` bytes to the actor. The request holds its quota slot until the handler has ended,
     /// even if the sender stops waiting.
     pub(super) async fn request<M>(self, message: M, bytes: usize) -> Result<M::Reply, RequestError>
     where
@@ -50,7 +50,7 @@ impl<A: Actor<Context = Context<A>>> MailboxProxy<A> {
         let (sender, receiver) = oneshot::channel();
         let proxy = self.clone();
         self.run(move || async move {
-            // If the sender has stopped waiting, the extension was busy for that long.
+            // Skip the request if its sender has stopped waiting while the extension was busy.
             if !sender.is_closed() {
                 let outcome = proxy.send(Request(message)).await;
                 drop(slot);
@@ -62,7 +62,7 @@ impl<A: Actor<Context = Context<A>>> MailboxProxy<A> {
         received.unwrap_or_else(|_| Err(self.state.request_lost(incarnation)))
     }
 
-    /// Sends a message to the actor. To be called on the extension's thread.
+    /// Sends a message to the actor. Call this only on the extension's thread.
     pub(super) async fn send<T>(&self, message: T) -> Result<T::Result, RequestError>
     where
         A: Handler<T>,

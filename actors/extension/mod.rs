@@ -10,9 +10,9 @@
 //!   start order: shards ─► extensions, in the order given ─► listeners
 //! ```
 //!
-//! The actor runs on its own thread, so that a blocking one delays no other. It is supervised like the node's actors,
-//! with its own restart budget: a panic loses the message in hand, `restarting` has to rebuild all state that is not in
-//! its store, and an extension that fails too often stops while the node continues. Start with `docs/EXTENDING.md`.
+//! Each extension's actor runs on its own thread, so that blocking delays no other actor. The actor is supervised, with
+//! its own restart budget. A panic loses the current message, and `restarting` must rebuild all state that is not in
+//! the extension's store. An extension that fails too often stops, but the node continues. See `docs/EXTENDING.md`.
 
 mod answered_in;
 mod builder;

@@ -1,7 +1,7 @@
 //! Feeds of accepted records, from the replicas to observers.
 //!
-//! A replica adds the records of a burst to each feed and continues. Each feed has a pump that sends
-//! them to its actor, one message after the other, so that a slow observer delays only itself.
+//! A replica appends the records of a burst to each feed, without waiting. Each feed has a task (the pump) that sends
+//! the records to the observing actor, one message at a time, so that a slow observer delays only itself.
 
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -14,8 +14,8 @@ use tokio::task::yield_now;
 
 use super::mailbox_proxy::MailboxProxy;
 
-/// Accepted records, for an actor that observes. The next message is sent when this one is handled,
-/// including the future of its handler.
+/// Accepted records, sent to an observing actor. The next message is sent only after the handler of this message,
+/// including the future that the handler returns, has finished.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct Observed(pub Vec<Notice>);
@@ -34,14 +34,14 @@ impl ObserverFeed {
         })
     }
 
-    /// The lock is held only to move a few pointers.
+    /// Locks the feed. Callers hold the lock only to move a few pointers.
     fn feed(&self) -> MutexGuard<'_, Feed> {
         self.feed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// The observer's end of a feed. Dropping it, after the last incarnation or before the first, empties
-/// the feed and keeps it empty.
+/// The observer's end of a feed. Dropping this end, after the extension has stopped permanently or failed to start,
+/// empties the feed and keeps the feed empty.
 pub(super) struct Observer(Arc<ObserverFeed>);
 
 impl Observer {
@@ -49,8 +49,8 @@ impl Observer {
         Self(feed)
     }
 
-    /// Sends queued records while the actor runs. Only incarnations poll this, so that nothing is sent
-    /// during a backoff.
+    /// Sends queued records to the actor. The supervisor polls this future only while the actor runs, so that nothing
+    /// is sent during a restart backoff.
     pub(super) async fn pump<A>(self, mailbox: MailboxProxy<A>) -> Infallible
     where
         A: Actor<Context = Context<A>> + Handler<Observed>,
@@ -61,9 +61,9 @@ impl Observer {
             if notices.is_empty() {
                 feed.news.notified().await;
             } else if mailbox.send(Observed(notices)).await.is_err() {
-                // The message was lost in a panic; how much of it was handled is unknown.
+                // The actor panicked on the message, after handling an unknown number of its records.
                 feed.feed().observer_restarted();
-                // The next message must not go to an incarnation that has ended.
+                // Yield to the supervisor, so that the next message is not sent to an actor that has ended.
                 yield_now().await;
             }
         }
@@ -76,7 +76,7 @@ impl Drop for Observer {
     }
 }
 
-/// The feeds of all observers of a node; most nodes have none.
+/// The feeds of all observers of a node; most nodes have no observers.
 #[derive(Clone, Default)]
 pub(crate) struct Observers(Arc<[Arc<ObserverFeed>]>);
 
@@ -85,7 +85,7 @@ impl Observers {
         Self(feeds.into_iter().collect())
     }
 
-    /// Whether the node has no observers: replicas then collect no records for them.
+    /// Whether the node has no observers, in which case replicas collect no accepted records.
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -103,7 +103,7 @@ impl Observers {
         }
     }
 
-    /// Marks the restart of a replica; all records queued before are written by now.
+    /// Marks the restart of a replica in every feed. All records queued before the restart are written by now.
     pub(crate) fn replica_restarted(&self) {
         for observer in self.0.iter() {
             observer.feed().replica_restarted();

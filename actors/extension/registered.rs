@@ -1,4 +1,4 @@
-//! The extensions of one node: checked together, then started one after the other.
+//! The extensions of one node, which are checked together and started one after the other.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,8 +18,7 @@ use super::store::ExtensionStore;
 use crate::bridge::Router;
 use crate::runtime::Shards;
 
-/// The timeout for the start of the extensions' actors: one that blocks must not keep the node from
-/// serving.
+/// How long a starting node waits for the extensions' actors. A blocking extension must not keep the node from serving.
 const START_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The extensions of a node, each with its settings.
@@ -70,13 +69,13 @@ impl Registered {
             .collect()
     }
 
-    /// Starts the actors in order, and waits for them up to a timeout.
+    /// Starts the actors in order, and waits for their start until a timeout.
     pub async fn start(
         self,
         environment: &Environment,
         node: impl Fn(ExtensionStore) -> NodeHandle,
     ) {
-        // All extensions together read one range at a time, as listings do.
+        // All extensions share one permit for range reads, so only one range is read at a time, as for listings.
         let reads = Arc::new(Semaphore::new(1));
         let extensions = self.extensions.into_iter().enumerate();
         let started = extensions.map(|(index, extension)| {
@@ -112,10 +111,10 @@ pub enum ExtensionError {
     /// An invalid or duplicate name.
     #[error(transparent)]
     Name(#[from] NameError),
-    /// A kind that is out of range, used twice, or without a handler.
+    /// A message kind is out of range, is used twice, or has no handler.
     #[error(transparent)]
     Kind(#[from] KindError),
-    /// Settings of an unknown extension, or invalid ones.
+    /// The configuration has settings for an unknown extension, or an extension's settings are invalid.
     #[error(transparent)]
     Settings(#[from] ConfigError),
 }

@@ -3,7 +3,7 @@
 use cartwheel::message::Message;
 use cartwheel::message::client::RequestError;
 
-/// A request to the actor, from this node, another node or a client.
+/// A request to an extension's actor, from this node, another node or a client.
 ///
 /// Errors specific to the extension belong in the reply type; `RequestError` is for failures common to
 /// all requests.

@@ -17,7 +17,7 @@ pub(super) struct RuntimeState {
     phase: Mutex<Phase>,
     quota: Mutex<Quota>,
     restarts: AtomicU64,
-    /// Whether this incarnation dropped a message in a future that its context can't see.
+    /// Whether the running actor has lost a message in a future that runs outside the actor's context.
     lost: AtomicBool,
     waker: AtomicWaker,
 }
@@ -67,7 +67,7 @@ impl RuntimeState {
         Some(RequestError::NotServing { node, cause })
     }
 
-    /// Its state for the node's status, unless the actor reports one itself.
+    /// The extension's state for the node's status; `None` if the actor can report its state itself.
     pub(super) fn state(&self) -> Option<ExtensionState> {
         match &*self.phase() {
             Phase::Running | Phase::Starting => None,
@@ -81,7 +81,7 @@ impl RuntimeState {
         }
     }
 
-    /// Takes a slot for a request of `bytes` bytes, if the quota allows. Dropping the slot frees it.
+    /// Takes a slot for a request of `bytes` bytes, if the quota allows. Dropping the slot returns it to the quota.
     pub(super) fn slot(self: &Arc<Self>, bytes: usize) -> Option<Slot> {
         let taken = self.quota().take(bytes);
         taken.then(|| Slot {
@@ -98,9 +98,9 @@ impl RuntimeState {
         Incarnation(self.restarts())
     }
 
-    /// Records that an incarnation dropped a message without a reply, and returns the error for its
-    /// sender. If the context of that incarnation still runs, a future outside the context has panicked: the
-    /// incarnation is over.
+    /// Records that an incarnation dropped a message without a reply, and returns the error for the message's sender.
+    /// If that incarnation's actix context still runs, a future outside the context has panicked, and the incarnation
+    /// must end.
     pub(super) fn request_lost(&self, incarnation: Incarnation) -> RequestError {
         if incarnation == self.incarnation() {
             self.lost.store(true, Ordering::Relaxed);
@@ -112,7 +112,7 @@ impl RuntimeState {
         }
     }
 
-    /// Whether this incarnation is over because it lost a message. Wakes `waker` when that happens.
+    /// Whether this incarnation must end because of a lost message. Wakes `waker` when a message is lost.
     pub(super) fn is_over(&self, waker: &Waker) -> bool {
         self.waker.register(waker);
         self.lost.load(Ordering::Relaxed)
@@ -140,7 +140,7 @@ impl RuntimeState {
         *self.phase() = Phase::Ended { cause };
     }
 
-    /// Sets `Ended` unless a cause is known already.
+    /// Marks the extension as `Ended` with this cause, unless an earlier cause is recorded.
     pub(super) fn ended_unless_known(&self, cause: &str) {
         let mut phase = self.phase();
         if !matches!(*phase, Phase::Ended { .. }) {

@@ -35,14 +35,14 @@ impl State {
     }
 }
 
-/// The timeout of one extension in a status.
+/// How long a status request waits for the state of one extension.
 const INSPECT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Asks one extension for its state.
 pub(crate) struct Inspection {
     runtime: Arc<RuntimeState>,
     inspect: Box<InspectFn>,
-    /// One request at a time, so that a silent extension accumulates none.
+    /// Allows one `Inspect` at a time, so that requests don't pile up at a blocked extension.
     permit: Arc<Semaphore>,
 }
 
@@ -84,12 +84,12 @@ impl Inspection {
         }
     }
 
-    /// Its name and its restarts, without waiting for it.
+    /// The extension's name and restart count, read without a message to the actor.
     pub(crate) fn restarts(&self) -> (&'static str, u64) {
         (self.runtime.name, self.runtime.restarts())
     }
 
-    /// Its line of the node's status.
+    /// The extension's entry in the node's status.
     pub(crate) async fn status(&self) -> ExtensionStatus {
         let state = match self.runtime.state() {
             Some(state) => state,
@@ -105,7 +105,7 @@ impl Inspection {
     async fn inspect(&self) -> ExtensionState {
         match tokio::time::timeout(INSPECT_TIMEOUT, self.shown()).await {
             Ok(Some(State(values))) => ExtensionState::Shown(values.into_iter().collect()),
-            // This request may have made the actor fail.
+            // Read the state again: the `Inspect` request may have made the actor fail.
             _ => self.runtime.state().unwrap_or(ExtensionState::Silent),
         }
     }

@@ -1,8 +1,8 @@
-//! The store of an extension: its own column family, in the node's store and under the same log.
+//! The store of an extension: a column family in the node's store, which shares the node's write-ahead log.
 //!
-//! It is an ordered map of keys and values. A write is synced or buffered, as requested: a power cut may
-//! lose the newest buffered writes, but never leaves a gap. No call blocks an event loop: batches go to
-//! the committer, and reads that miss memory to the readers.
+//! The store is an ordered map of keys and values. A write is synced or buffered, as requested: a power cut may lose
+//! the newest buffered writes, but never an older write without the newer ones. No call blocks an event loop: the
+//! committer thread writes the batches, and reader threads do the reads from disk.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -22,7 +22,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 #[derive(Clone)]
 pub struct ExtensionStore {
     family: Family,
-    /// The extension's id in the store; no shard has this number.
+    /// The shard id under which the extension uses the store. No real shard has this id.
     shard: ShardId,
     store: Arc<dyn ReplicaStore>,
     in_flight: Arc<InFlight>,
@@ -72,7 +72,7 @@ pub enum ExtensionStoreError {
     /// The store has failed. After a failed write, all further requests fail.
     #[error(transparent)]
     Failed(#[from] StoreError),
-    /// Changes over the limit of one batch.
+    /// The changes exceed the size limit of one batch.
     #[error("changes of {len} bytes exceed the limit of {limit}; write them in several batches")]
     ChangesTooLarge {
         /// The total size of the keys and values, in bytes.
@@ -108,7 +108,7 @@ impl ExtensionStore {
         }
     }
 
-    /// Reads a key, including every completed write.
+    /// Reads a key. The read sees every completed write.
     pub async fn get(&self, key: impl Into<Bytes>) -> Result<Option<Bytes>, ExtensionStoreError> {
         let key = key.into();
         match self.store.peek(self.family, &key)? {
@@ -145,7 +145,7 @@ impl ExtensionStore {
         Ok(received.await.map_err(|_| ExtensionStoreError::Closed)??)
     }
 
-    /// Writes changes and waits until they have the requested durability.
+    /// Writes changes and waits until the changes have the requested durability.
     pub async fn write(
         &self,
         changes: Changes,
@@ -170,12 +170,12 @@ impl ExtensionStore {
     }
 }
 
-/// The credits of a request, held until the store has completed it.
+/// The credits of a request, held until the store has completed the request.
 struct Credit(Vec<OwnedSemaphorePermit>);
 
 impl Credit {
     async fn of(credits: &Arc<Semaphore>, count: usize) -> Result<Self, ExtensionStoreError> {
-        // The limit of a batch is far below this maximum.
+        // The size limit of a batch is far below `u32::MAX`, so the count always fits.
         let count = u32::try_from(count).unwrap_or(u32::MAX);
         let credits = Arc::clone(credits).acquire_many_owned(count).await;
         let credits = credits.map_err(|_| ExtensionStoreError::Closed)?;
@@ -187,7 +187,7 @@ impl Credit {
     }
 }
 
-/// Below the shard ids of the ring actor and the range reader.
+/// The shard id of the first extension, below the ids of the ring actor and the range reader.
 const FIRST_OF_EXTENSIONS: u16 = u16::MAX - 2;
 
 /// Requests in flight to the store.

@@ -1,11 +1,10 @@
 //! The supervisor of an extension's actor, on the extension's thread.
 //!
-//! It restarts the actor like the node's own, with a separate budget and a growing backoff after each
-//! failure. After too many failures the extension stops while the node continues.
+//! The supervisor restarts an extension's actor like any actor of the node, but with a separate budget and a growing
+//! backoff. After too many failures the extension stops while the node continues.
 //!
-//! actix runs the futures that handlers return outside the actor's context, in the current set of tasks.
-//! Each incarnation has its own set, so that all its futures end with it, and waiting senders get an
-//! error.
+//! actix runs the futures that handlers return outside the actor's context, in the current `LocalSet`. Each incarnation
+//! has its own `LocalSet`, so that all these futures end with the incarnation, and waiting senders get an error.
 
 use std::convert::Infallible;
 use std::future::poll_fn;
@@ -48,7 +47,7 @@ impl Drop for EndMarker {
 
 /// The end of an incarnation.
 enum Exit {
-    /// A failpoint panicked: it doesn't count against the restart budget.
+    /// A failpoint caused the panic, which doesn't count against the restart budget.
     Planned,
     Failed(String),
 }
@@ -86,7 +85,7 @@ where
                 break;
             }
         }
-        // The pump first: the end of an actor may take arbitrarily long.
+        // Drop the pump first: ending the actor may take arbitrarily long.
         drop(pump);
         self.end(actor);
     }
@@ -94,7 +93,7 @@ where
     fn end(&self, mut actor: ContextFut<A, Context<A>>) {
         let tasks = LocalSet::new();
         let _entered = tasks.enter();
-        // The last poll comes before the drop: two panics at once would end the process.
+        // Poll the actor a last time before dropping it: a panic during another panic would abort the process.
         actor.ctx().stop();
         let _ = poll_fn(|task| poll(&mut actor, &self.failpoint, task)).now_or_never();
         actor.ctx().terminate();
@@ -136,7 +135,7 @@ where
         })
     }
 
-    /// Starts the next incarnation, with its set of tasks. Returns false if there is none.
+    /// Starts the next incarnation of the actor in a new `LocalSet`. Returns false if the actor is not restarted.
     async fn restart(
         &mut self,
         actor: &mut ContextFut<A, Context<A>>,

@@ -12,8 +12,8 @@ use futures::task::AtomicWaker;
 use super::Step;
 
 thread_local! {
-    // One poll runs on one thread and polls of actors don't nest, so `step` needs no argument for its
-    // actor.
+    // The trigger of the actor being polled. A poll stays on one thread and polls don't nest, so `step` needs no
+    // argument to identify the actor.
     static ARMED: Cell<Trigger> = const { Cell::new(Trigger::NONE) };
 }
 
@@ -21,7 +21,7 @@ thread_local! {
 #[derive(Clone, Copy)]
 struct Trigger {
     step: Step,
-    /// Steps until the panic; 0 for none.
+    /// The number of steps until the panic; 0 if no panic is armed.
     left: u64,
     fired: bool,
 }
@@ -34,7 +34,7 @@ impl Trigger {
     };
 }
 
-/// Passes a step; panics if it is armed and due.
+/// Counts one step of the polled actor, and panics if the actor's trigger has reached this step.
 pub(crate) fn step(step: Step) {
     let armed = ARMED.get();
     if armed.left > 0 && armed.step == step {
@@ -66,7 +66,7 @@ impl Failpoints {
         self.get(index).0.ended.load(Ordering::Relaxed)
     }
 
-    /// Makes the actor with this index panic at its next poll, which comes at once.
+    /// Wakes the actor with this index, and makes the actor panic at that poll.
     pub fn panic_soon(&self, index: usize) {
         let Failpoint(state) = self.get(index);
         state.due.store(true, Ordering::Relaxed);
@@ -84,7 +84,7 @@ impl Failpoints {
         self.get(index).0.trigger().fired
     }
 
-    /// Disarms the actor. Returns whether it had panicked at the armed step.
+    /// Cancels the actor's armed panic. Returns whether the actor had already panicked at the armed step.
     pub fn disarm(&self, index: usize) -> bool {
         self.get(index).0.replace(Trigger::NONE).fired
     }
@@ -125,7 +125,7 @@ impl Failpoint {
         self.0.ended.store(true, Ordering::Relaxed);
     }
 
-    /// Polls an actor and catches its panic; the flag says whether a failpoint caused it.
+    /// Polls an actor and catches its panic; the returned flag says whether a failpoint caused the panic.
     pub(crate) fn poll<T>(
         &self,
         task: &mut Context<'_>,

@@ -4,8 +4,8 @@
 //!   a test ─ panic_at(actor, Step::…, n) ─► armed while the actor runs ─► step(Step::…) × n ─► panic
 //! ```
 //!
-//! `step` marks points where work may be half done: between two commands of a burst, two effects, two
-//! peers. Only the feature `failpoints` compiles it; no default build has that feature.
+//! `step` marks points where work may be half done: for example between two commands of a burst. `step` does nothing
+//! without the feature `failpoints`, which is off by default.
 
 #[cfg(not(feature = "failpoints"))]
 mod absent;
@@ -22,20 +22,20 @@ pub(crate) use armed::{Failpoint, step};
 /// A kind of work during which an actor can panic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// Commands of a replica.
+    /// A replica handles commands.
     ReplicaCommands,
-    /// Completions of the store, at a replica.
+    /// A replica handles completions of the store.
     ReplicaCompletions,
-    /// Effects of a replica: batches for the store, replies.
+    /// A replica executes its effects: batches for the store, and replies.
     ReplicaEffects,
-    /// Replies of a replica, by connection.
+    /// A replica sends its replies, connection by connection.
     ReplicaReplies,
-    /// Requests of a coordinator.
+    /// A coordinator handles client requests.
     CoordinatorRequests,
-    /// Replies to a coordinator, from its replica and from peers.
+    /// A coordinator handles replies from its replica and from peers.
     CoordinatorReplies,
-    /// Effects of a coordinator: commands, messages to peers, replies to clients.
+    /// A coordinator executes its effects: commands, messages to peers, and replies to clients.
     CoordinatorEffects,
-    /// Batches of a coordinator, by peer.
+    /// A coordinator sends its batches, peer by peer.
     PeerBatches,
 }

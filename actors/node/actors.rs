@@ -21,7 +21,7 @@ use crate::shard::{
 };
 
 impl NodeParts {
-    /// Starts all actors but the clock watch.
+    /// Starts all actors except `ClockWatch`.
     pub async fn start_actors(&self, mailboxes: Mailboxes) -> Result<(), StartError> {
         let (node, store) = (self.options.config.node.id, &self.options.runtime.store);
         let ring_actor = RingActor::new(

@@ -1,4 +1,4 @@
-//! The start of a sole founder whose store is not complete (decision 73).
+//! The start of a cluster's only founding member, if that node's store is not marked complete (decision 73).
 
 use std::time::Duration;
 
@@ -36,7 +36,7 @@ impl NodeParts {
         Ok(start_as)
     }
 
-    /// Saves the store state before accepting writes or members: a restart would take them for a lost store's remains.
+    /// Saves the store state before accepting writes or members, or a restart would assume that the store lost data.
     pub async fn found_cluster(&self) {
         // A store failure shuts the node down.
         if matches!(
@@ -48,7 +48,7 @@ impl NodeParts {
         }
     }
 
-    /// Waits for the cluster's layout: under its configured layout the node would acknowledge writes alone.
+    /// Waits for the cluster's layout. Under its configured one-node layout, the node would acknowledge writes alone.
     pub async fn wait_for_layout(&self) {
         if self.is_behind() {
             tracing::warn!(

@@ -1,4 +1,4 @@
-//! A node: it builds its actors in order, and opens its listeners when they run.
+//! A node: builds the actors in order, and opens the listeners once the actors are running.
 //!
 //! ```text
 //!   ring ─► a shard: replica, coordinator ─► links ─► extensions ─► listener for nodes
@@ -36,11 +36,11 @@ pub struct NodeOptions {
     pub config: Config,
     /// Network, clock, entropy, shards and store.
     pub runtime: Runtime,
-    /// The id minted inside its store.
+    /// The id saved in the node's store.
     pub store: StoreId,
-    /// Whether it may found a cluster, if its configuration names no other node.
+    /// Whether the node may found a new cluster if its configuration names no other node.
     pub bootstrap: Bootstrap,
-    /// The number of shards. The caller resolves a configured 0.
+    /// The number of shards. The caller must replace a configured 0 with the number of cores.
     pub shards: u16,
     /// The capacity of the record cache in bytes, over all shards.
     pub record_cache_bytes: u64,
@@ -54,9 +54,9 @@ pub struct NodeOptions {
 }
 
 pub struct Node {
-    /// The address of its client listener.
+    /// The address of the node's client listener.
     pub client_address: String,
-    /// The address of its bridge listener, for other nodes.
+    /// The address of the node's bridge listener, for other nodes.
     pub bridge_address: String,
     pub supervision: Arc<Supervision>,
     /// The members that it knows.
@@ -66,22 +66,22 @@ pub struct Node {
 }
 
 impl Node {
-    /// Waits until the node is decommissioned: it has drained all its records, and the members know that.
+    /// Waits until the node is decommissioned: the node has drained all its records, and has told the members.
     pub async fn has_left(&self) {
         self.decommission.wait().await;
     }
 
-    /// Stops shards and extensions, without waiting for them. Connections end with the shards.
+    /// Stops the threads of all shards and extensions, without waiting for them to exit. All connections close too.
     pub fn stop(&self) {
         self.runtime.shards.stop();
     }
 }
 
-/// The timeout for fetching the buckets of the peers at the start: a peer that is up replies at once,
-/// and one that is down must not keep the others from serving.
+/// The timeout for fetching the peers' buckets at the node's start. A live peer replies at once, and a peer that is
+/// down must not keep this node from serving.
 const BUCKETS_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Starts a node on the event loop of the caller, which has to keep running.
+/// Starts a node on the caller's event loop. That event loop must keep running.
 pub async fn start(options: NodeOptions) -> Result<Node, StartError> {
     if let Some(reason) = reason_of_loss(&*options.runtime.store)? {
         return Err(StartError::ForceRemoved(reason));

@@ -1,7 +1,6 @@
 //! The parts of a node, connected before its actors start.
 //!
-//! Mailboxes are created first, so every part and actor gets the addresses that it needs at
-//! construction.
+//! Mailboxes are created first, so every part and actor gets the addresses of other actors at construction.
 
 use std::sync::Arc;
 
@@ -75,7 +74,7 @@ pub struct NodeParts {
     pub options: NodeOptions,
     pub supervision: Arc<Supervision>,
     pub ring: Snapshot<Ring>,
-    /// `None` until the first measurement.
+    /// The offsets of the peers' clocks; `None` until the first measurement.
     pub clocks: Snapshot<Option<ClockOffsets>>,
     pub members: Members,
     pub links: Links,
@@ -175,7 +174,7 @@ impl NodeParts {
         }
     }
 
-    /// The handle on the node for the extension with this store.
+    /// Builds the `NodeHandle` for the extension that owns `store`.
     pub fn handle(&self, store: ExtensionStore) -> NodeHandle {
         let entropy = Arc::clone(&self.options.runtime.entropy);
         let secret = self.options.config.cluster.secret.clone();

@@ -17,7 +17,7 @@ pub struct MonotonicClock {
 }
 
 impl MonotonicClock {
-    /// A clock whose zero is now.
+    /// A clock whose monotonic time starts at zero now.
     #[allow(clippy::disallowed_methods)] // The only code that reads the time.
     pub fn new() -> Self {
         Self {

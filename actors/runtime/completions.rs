@@ -6,12 +6,12 @@ use cartwheel::store::{Completion, CompletionSink};
 
 use super::mailbox::post;
 
-/// Completions, in the order of the store.
+/// Completed reads and writes, in the order in which the store has completed them.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub(crate) struct Completions(pub(crate) Vec<Completion>);
 
-/// Sends completions to an actor. The batches and loads that the actor has submitted bound them.
+/// Sends store completions to an actor. Their number is bounded by the batches and loads that the actor has submitted.
 pub(crate) struct Sink<A: Actor>(pub(crate) Addr<A>);
 
 impl<A> CompletionSink for Sink<A>

@@ -11,8 +11,8 @@ pub trait EntropySource: Send + Sync {
     fn fork(&self) -> Box<dyn Entropy + Send>;
 }
 
-/// The operating system's randomness, for every number: origins must never repeat, not even after a
-/// snapshot of the machine is cloned.
+/// Takes every random number from the operating system, because origins must never repeat, not even on a machine that
+/// was cloned from a snapshot.
 #[derive(Debug, Default)]
 pub struct OsEntropy;
 
@@ -26,8 +26,8 @@ impl Entropy for OsEntropy {
     #[allow(clippy::disallowed_methods)] // The only code that reads the system's randomness.
     #[allow(clippy::expect_used)]
     fn next_u64(&mut self) -> u64 {
-        // Without randomness no origin may be minted, and the node is not safe to run: the supervisors
-        // turn this panic into restarts until their budget is spent, and the node ends.
+        // Without randomness no origin can be created, and the node is unsafe. The supervisors restart the actor after
+        // this panic until the restart budget is spent, which ends the node.
         SysRng
             .try_next_u64()
             .expect("the operating system gives random numbers")

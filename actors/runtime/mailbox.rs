@@ -1,18 +1,18 @@
-//! Mailboxes, and the only code that sends without a bound.
+//! Actor mailboxes, and the only code that sends messages without a mailbox limit.
 //!
-//! A mailbox bounds each sender, not its queue. Credits bound the messages sent here: those of a
-//! session, those of a coordinator for each peer, the batches of the committer. A peer with unknown
-//! buckets costs at most one message for each request that it forwards.
+//! An actix mailbox limits each sender, but not the total queue. Instead, credits limit the messages sent from this
+//! module: a session's credits, a coordinator's credits for each peer, and the committer's batches. A peer that names
+//! unknown buckets causes at most one message per forwarded request.
 #![allow(clippy::disallowed_methods)]
 
 use actix::dev::ToEnvelope;
 use actix::dev::channel::{AddressReceiver, channel};
 use actix::{Actor, Addr, Context, Handler, Message, Recipient};
 
-/// As in actix.
+/// The mailbox limit per sender, the same as actix's default.
 const SENDER_BOUND: usize = 16;
 
-/// The mailbox of an actor that has not started: its address is known before the actor exists.
+/// The mailbox of an actor that has not started, so that the actor's address is known before the actor exists.
 pub struct Mailbox<A: Actor> {
     address: Addr<A>,
     receiver: AddressReceiver<A>,
@@ -25,7 +25,7 @@ impl<A: Actor<Context = Context<A>>> Mailbox<A> {
         Self { address, receiver }
     }
 
-    /// The address of the future actor.
+    /// The address that the actor will have.
     pub fn address(&self) -> Addr<A> {
         self.address.clone()
     }
@@ -36,8 +36,8 @@ impl<A: Actor<Context = Context<A>>> Mailbox<A> {
     }
 }
 
-/// Sends a message covered by its sender's credits. A message to an ended actor is lost: its shard has
-/// failed, and the operations that wait for it time out.
+/// Sends a message, which the sender's credits must cover. A message to an ended actor is lost: the actor's shard has
+/// failed, and the operations that wait for a reply time out.
 pub fn post<A, M>(address: &Addr<A>, message: M)
 where
     A: Actor + Handler<M>,

@@ -9,8 +9,8 @@ use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 
-/// The kernel probes an accepted connection after this silence. A node sends only replies there, so it would never
-/// learn that the remote side has closed it during a network partition, or has lost power.
+/// The kernel sends TCP keepalives on an accepted connection after this idle time. A node sends only replies on such a
+/// connection, so would otherwise never notice that the remote side closed during a network partition or lost power.
 const KEEPALIVE_AFTER: Duration = Duration::from_secs(60);
 
 pub trait Stream: AsyncRead + AsyncWrite + Unpin {}
@@ -27,7 +27,7 @@ pub trait Listener {
     /// Waits for the next connection.
     fn accept(&mut self) -> LocalBoxFuture<'_, io::Result<Box<dyn Arriving>>>;
 
-    /// The bound address, with the port assigned for port 0.
+    /// The bound address. If port 0 was requested, the address has the port that the kernel assigned.
     fn address(&self) -> String;
 }
 
@@ -35,11 +35,11 @@ pub trait Listener {
 pub trait Arriving: Send {
     fn address(&self) -> IpAddr;
 
-    /// Attaches it to the calling shard's event loop.
+    /// Attaches the connection to the calling shard's event loop.
     fn attach(self: Box<Self>) -> LocalBoxFuture<'static, io::Result<Box<dyn Stream>>>;
 }
 
-/// TCP without Nagle's delay.
+/// TCP with Nagle's algorithm disabled.
 #[derive(Debug, Default)]
 pub struct TcpNetwork;
 
@@ -83,7 +83,7 @@ fn configured(accepted: TcpStream) -> io::Result<std::net::TcpStream> {
 
 impl Arriving for std::net::TcpStream {
     fn address(&self) -> IpAddr {
-        // Unknown once the remote side has closed.
+        // The remote address is unknown if the remote side has already closed the connection.
         let unknown = IpAddr::from(Ipv4Addr::UNSPECIFIED);
         self.peer_addr().map_or(unknown, |address| address.ip())
     }

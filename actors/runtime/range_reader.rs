@@ -1,7 +1,7 @@
 //! The actor that reads ranges of this node's store.
 //!
-//! It reads one range at a time, so that one reader is free for the shards, unless they load their trees.
-//! Client requests have priority over background jobs. Its restart fails queued requests.
+//! The actor reads one range at a time, so that another reader thread stays free for the shards, except while shards
+//! load their Merkle trees. Client requests have priority over background jobs. A restart fails the queued requests.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 
 use super::{Completions, Sink};
 
-/// This actor's id in the store; no shard has this number.
+/// The shard id under which this actor uses the store. No real shard has this id.
 const READER_SHARD: ShardId = ShardId(u16::MAX - 1);
 
 pub struct RangeReader {
@@ -62,7 +62,7 @@ impl RangeReader {
     }
 
     fn reply(&mut self, ticket: Ticket, read: Result<RangeRead, StoreError>) {
-        // A read from before a restart has another ticket.
+        // Ignore the completion of a read from before a restart: such a read has a different ticket.
         let own = |(waited, _): &mut (Ticket, Waiting)| *waited == ticket;
         if let Some((_, waiting)) = self.in_flight.take_if(own) {
             // The sender may have stopped waiting.

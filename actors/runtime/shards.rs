@@ -6,16 +6,16 @@ use std::sync::{Mutex, PoisonError};
 use actix_rt::{Arbiter, ArbiterHandle};
 use cartwheel::node::ShardId;
 
-/// Runs work on the thread of a shard or extension; tasks spawned there stay there.
+/// Runs work on the thread of a shard or extension. Tasks that the work spawns stay on that thread.
 pub trait Shards: Send + Sync {
-    /// Runs work on a shard. The first work starts its thread.
+    /// Runs work on a shard's thread. The first call for a shard starts the thread.
     fn run(&self, shard: ShardId, work: Box<dyn FnOnce() + Send>);
 
-    /// Runs work on an extension's thread, which the first work starts. It is separate from shards and
-    /// other extensions, so that a blocking one delays no other.
+    /// Runs work on an extension's thread, which the first call starts. Each extension has its own thread, so that a
+    /// blocking extension delays no shard and no other extension.
     fn run_extension(&self, extension: &'static str, work: Box<dyn FnOnce() + Send>);
 
-    /// Stops all shards and extensions, without waiting for them.
+    /// Stops the threads of all shards and extensions, without waiting for the threads to exit.
     fn stop(&self);
 }
 
@@ -26,7 +26,7 @@ pub struct ArbiterShards {
     extensions: Mutex<Arbiters<&'static str>>,
 }
 
-/// Running threads. Stopping does not wait for them, as a blocked one would never end.
+/// The running threads. Stopping does not join the threads, because a blocked thread would never exit.
 #[derive(Debug)]
 struct Arbiters<K> {
     running: BTreeMap<K, ArbiterHandle>,
@@ -60,7 +60,7 @@ impl Shards for ArbiterShards {
 fn run_on<K: Ord>(arbiters: &Mutex<Arbiters<K>>, key: K, work: Box<dyn FnOnce() + Send>) {
     let mut arbiters = arbiters.lock().unwrap_or_else(PoisonError::into_inner);
     if arbiters.stopped {
-        // Dropped, like work queued when the threads stopped.
+        // The threads have stopped, so the work is dropped, like work that was still queued.
         return;
     }
     let arbiter = arbiters

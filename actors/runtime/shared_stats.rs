@@ -2,8 +2,8 @@
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// A value whose lock is held only as long as a copy takes, so that readers never wait for an actor. Unlike a
-/// [`Snapshot`](super::Snapshot), it is updated without an allocation.
+/// A value that is locked only for the time of a copy, so that readers never wait for a busy actor. Unlike a
+/// [`Snapshot`](super::Snapshot), the value is updated without an allocation.
 #[derive(Debug, Default)]
 pub struct Locked<T>(Mutex<T>);
 
@@ -18,5 +18,5 @@ impl<T> Locked<T> {
     }
 }
 
-/// Stats: for reporting only, never for decisions.
+/// Shared stats, which serve only for reporting, never for decisions.
 pub type SharedStats<T> = Locked<T>;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use arc_swap::{ArcSwap, Guard};
 
-/// A shared value that is replaced as a whole. Readers never wait, and keep the version they took.
+/// A shared value that is replaced as a whole. Readers never wait, and keep the version that they loaded.
 #[derive(Debug)]
 pub struct Snapshot<T>(Arc<ArcSwap<T>>);
 
@@ -30,7 +30,7 @@ impl<T> Snapshot<T> {
         }
     }
 
-    /// Replaces the value. Only its owning actor may call this.
+    /// Replaces the value. Only the actor that owns the snapshot may call this.
     pub fn replace(&self, value: T) {
         self.0.store(Arc::new(value));
     }

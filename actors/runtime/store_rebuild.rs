@@ -1,4 +1,4 @@
-//! The rebuild state, shared by everything that replies for the store or learns of the peers' stores.
+//! The rebuild state of the store, shared by all code that serves reads or learns the state of the peers' stores.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,22 +16,22 @@ use cartwheel::transfer::{Completeness, SliceState, StoreState};
 
 use super::{Locked, Runtime, Snapshot, read_metadata};
 
-/// The interval between exchanges during a rebuild. It is short: reads are waiting, or the store must become complete
-/// before the other owners go down.
+/// The interval between exchanges during a rebuild. The interval is short because reads are waiting, or because the
+/// store must become complete before the other owners go down.
 const REBUILD_PAUSE: Duration = Duration::from_millis(100);
 
-/// The interval while the only missing owners have never been up.
+/// The interval between exchanges while the rebuild waits only for owners that have never been up.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 
-/// Whether the store may lack acknowledged writes.
+/// Tracks whether the store may lack acknowledged writes.
 pub struct StoreRebuild {
     node: NodeId,
     ring: Snapshot<Ring>,
 
     completeness: Arc<Locked<Completeness>>,
-    /// A copy for the shards, which need no lock once the store is complete. It changes only under the lock.
+    /// A lock-free copy of the rebuild flag, for the shards to read. The copy is written only under the lock.
     is_rebuilding: AtomicBool,
-    /// Whether the store had a record at the start, or one was queued since.
+    /// Whether the store had a record at the start, or a record was queued since.
     has_records: AtomicBool,
 }
 
@@ -47,7 +47,7 @@ impl StoreRebuild {
         let store_state = read_metadata(store, key, "store state", StoreState::parse)?;
         let store_state = store_state.unwrap_or_default();
         let completeness = Completeness::new(node, store_state.started(id, incarnation));
-        // A damaged first table must not keep the node from starting.
+        // Tolerate a scan error: a damaged first SST file must not keep the node from starting.
         let first = store.scan(Family::Objects, &[], &[u8::MAX; 4], 1);
         let has_records = !first.is_ok_and(|first| first.is_empty());
         Ok(Self {
@@ -90,7 +90,7 @@ impl StoreRebuild {
         self.completeness.lock().store_state.of(peer)
     }
 
-    /// Checks the age that a peer remembers of this store, and starts a rebuild if the store was rolled back.
+    /// Starts a rebuild if the store was rolled back, judging by the store age that a peer remembers.
     pub fn check_age(&self, peer: NodeId, remembered: Option<StoreAge>) {
         let trusts = failpoints::is_planted(PlantedBug::TrustTheRestored);
         let Some(remembered) = remembered.filter(|_| !trusts) else {
@@ -105,7 +105,7 @@ impl StoreRebuild {
 
     /// Records that the store is no longer empty. Called when a record is queued, before a peer gets the record.
     pub fn note_queued(&self) {
-        // The shards share the flag, so they write it only once.
+        // All shards share the flag, so check it first to avoid repeated writes.
         if !self.has_records.load(Ordering::Relaxed)
             && !failpoints::is_planted(PlantedBug::CallTheQueuedEmpty)
         {
@@ -113,7 +113,7 @@ impl StoreRebuild {
         }
     }
 
-    /// The state of the store, for its peers.
+    /// The rebuild state that this node reports to its peers.
     pub fn state(&self) -> RebuildState {
         if !self.is_rebuilding() {
             return RebuildState::Complete;
@@ -130,7 +130,7 @@ impl StoreRebuild {
         self.completeness.lock().progress.heard(peer, state);
     }
 
-    /// Records the force-removed members: a rebuild does not wait for them.
+    /// Records the force-removed members, so that a rebuild does not wait for those members.
     pub fn note_removed(&self, list: &MemberList) {
         if failpoints::is_planted(PlantedBug::WaitForTheRemoved) {
             return;
@@ -167,7 +167,7 @@ impl StoreRebuild {
         in_state.count()
     }
 
-    /// `None` if the store replies to all reads.
+    /// The progress of the rebuild; `None` if the store serves all reads.
     pub fn describe(&self) -> Option<RebuildStatus> {
         let missing_slices = self.count(SliceState::Missing) as u64;
         (missing_slices > 0).then(|| RebuildStatus {
@@ -186,26 +186,26 @@ impl StoreRebuild {
         self.is_rebuilding().then_some(pause)
     }
 
-    /// Whether the rebuild is finished, and the store state is due to be set to complete.
+    /// Whether the rebuild has copied all slices, so that the store can be marked complete.
     pub fn is_due(&self) -> bool {
         let states = [SliceState::Missing, SliceState::First];
         self.is_rebuilding() && states.into_iter().all(|state| self.count(state) == 0)
     }
 
-    /// Sets the store state to complete, effective once it is saved. Returns false if that is not due: a handshake on
-    /// another thread may restart the rebuild at any time.
+    /// Marks the store complete, with effect once the store state is saved. Returns false if the rebuild is not
+    /// finished: a handshake on another thread may restart the rebuild at any time.
     pub fn complete(&self) -> bool {
         self.change(|store| store.complete(&self.ring.current()))
     }
 
-    /// Sets the store state to complete for a newly founded cluster, effective once it is saved.
+    /// Marks the store of a newly founded cluster complete, with effect once the store state is saved.
     pub fn found_cluster(&self) {
         self.change(|store| {
             (store.store_state.is_complete, store.store_state.has_lost) = (true, false)
         });
     }
 
-    /// Records that the store has lost writes, although no peer has reported that yet.
+    /// Records that the store has lost writes, although no peer has reported the loss yet.
     pub fn lose(&self) {
         self.change(|store| {
             store.store_state.lose();

@@ -1,5 +1,5 @@
-//! The accept loop of a listener. It distributes connections round-robin over the shards; at the limit,
-//! the connection table selects an idle one to close.
+//! The accept loop of a listener, which distributes connections round-robin over the shards. At the connection limit,
+//! the connection table selects an idle connection to close.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -20,11 +20,11 @@ use crate::runtime::{Arriving, Listener, Shards, Stream};
 /// The delay after a failed accept, most likely due to exhausted file descriptors.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
-/// Sweeps for idle connections per idle timeout.
+/// How many times per idle timeout the listener checks for idle connections.
 const SWEEPS_PER_TIMEOUT: u32 = 10;
 
-/// Concurrent refusals that send an error. Further connections are closed without one, so that refusals
-/// never hold up the accept loop.
+/// The most refused connections that are being sent an error at once. Further connections are closed without an error,
+/// so that refusals never hold up the accept loop.
 const REFUSALS_MAX: usize = CONNECTIONS_CLOSING_MAX / 2;
 
 pub struct Acceptor {
@@ -83,7 +83,7 @@ impl Acceptor {
     }
 
     async fn run(self, mut listener: Box<dyn Listener>) {
-        // A replaced connection leaves the table at once, but closes its file a moment later.
+        // An evicted connection leaves the table at once, but its file descriptor is closed a moment later.
         let files = self.limits.connections_max + CONNECTIONS_CLOSING_MAX;
         let files = Arc::new(Semaphore::new(files));
         let mut notices = Notices::default();

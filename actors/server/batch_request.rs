@@ -12,19 +12,19 @@ struct Counted {
     items: Vec<serde::de::IgnoredAny>,
 }
 
-/// Bodies up to this length are decoded before their items are counted: they hold some ten
-/// thousand items at most.
+/// Bodies up to this length are decoded without first counting their items, since such a body holds at most some ten
+/// thousand items.
 const COUNTED_FROM: usize = 128 * 1024;
 
-/// Counts the items of a long batch before they are decoded: an item takes five bytes of a frame and
-/// hundreds in memory.
+/// Counts the items of a long batch before decoding: an item may take only five bytes in a frame, but hundreds of bytes
+/// in memory.
 fn check_items(frame: &Frame) -> Result<(), RequestError> {
     if frame.body.len() <= COUNTED_FROM {
         return Ok(());
     }
     match decode(frame.kind, &frame.body) {
         Ok(Counted { items }) => check_len(items.len()),
-        // The full decoding reports the error.
+        // The full decoding of the batch will report this error.
         Err(_) => Ok(()),
     }
 }
@@ -37,7 +37,7 @@ fn check_len(items: usize) -> Result<(), RequestError> {
     Ok(())
 }
 
-/// Decodes the requests of a batch, unless there are too many.
+/// Decodes the requests of a batch, unless the batch has too many items.
 pub fn key_requests(frame: &Frame) -> Result<Vec<KeyRequest>, RequestError> {
     check_items(frame)?;
     let (kind, body) = (frame.kind, &frame.body);

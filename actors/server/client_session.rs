@@ -1,7 +1,7 @@
 //! The session of a client.
 //!
-//! The session takes all complete frames of a read at once and sends each shard its requests as one
-//! message. It stops reading while its credits are spent.
+//! The session takes all complete frames from a socket read, and sends each shard one message with that shard's
+//! requests. The session stops reading while the connection's credits are spent.
 
 use std::sync::Arc;
 
@@ -25,7 +25,7 @@ use crate::wire::{BatchReply, FrameReader, Outbox, ReadError, ReplyTo, reply_fra
 
 type Reader = FrameReader<ReadHalf<Box<dyn Stream>>>;
 
-/// Serves a client that has sent its `Hello` until its connection ends.
+/// Serves a client after the handshake, until the connection ends.
 pub async fn serve_client(
     services: Arc<Services>,
     reader: Reader,
@@ -35,7 +35,7 @@ pub async fn serve_client(
 ) {
     let outbox = Arc::new(Outbox::to_client(&services.unread));
     state.set_client(&outbox, services.shards.clock.now());
-    // A new outbox is open.
+    // The push can't fail, because a new outbox is open.
     let _ = outbox.push(welcome);
     let session = Session {
         services,
@@ -70,7 +70,7 @@ impl Session {
                         let _ = self.outbox.push(&reply_frame(kind, call, overloaded));
                     }
                     Err(error) => {
-                        // Requests before the bad frame get their replies first.
+                        // Answer the requests that came before the bad frame first.
                         self.all_answered(&error).await;
                         return error;
                     }
@@ -100,7 +100,7 @@ impl Session {
         self.outbox.close();
     }
 
-    /// Ends a connection that was closed in favour of a new one, with an error for the client.
+    /// Ends a connection that was evicted for a new connection, and sends the client an error.
     async fn end_replaced(&self, written: impl Future<Output = ()>) {
         let _ = self
             .outbox
@@ -124,8 +124,8 @@ impl Session {
         }
     }
 
-    /// Waits for the replies to all requests in flight, unless the client has closed the connection.
-    /// Every request has a deadline, so this ends.
+    /// Waits for the replies to all requests in flight, unless the client has closed the connection. Every request has
+    /// a deadline, so the wait always ends.
     async fn all_answered(&self, error: &ReadError) {
         let gone = matches!(error, ReadError::Ended(_));
         while !gone && !self.outbox.is_closed() && self.outbox.requests_in_flight().0 > 0 {
@@ -199,7 +199,7 @@ impl Session {
         }
     }
 
-    /// Handles a request for the node itself.
+    /// Handles a request for the node itself, as opposed to a request for a key.
     fn handle(&self, reply_to: ReplyTo, frame: Frame) {
         let services = Arc::clone(&self.services);
         actix_rt::spawn(async move {

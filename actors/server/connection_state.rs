@@ -9,7 +9,7 @@ use tokio::sync::Notify;
 
 use crate::wire::Outbox;
 
-/// Shared by the session of a connection and the table of its listener.
+/// The state that a connection's session shares with the listener's connection table.
 #[derive(Debug, Default)]
 pub struct ConnectionState {
     peer_kind: OnceLock<PeerKind>,
@@ -25,14 +25,14 @@ enum PeerKind {
 }
 
 impl ConnectionState {
-    /// Marks the connection as a client's, with the outbox of its replies.
+    /// Marks the connection as a client connection, whose replies go to `outbox`.
     pub fn set_client(&self, outbox: &Arc<Outbox>, now: Moment) {
         self.active(now);
-        // Set once: there is one handshake per connection.
+        // The kind is set only once, because a connection has only one handshake.
         let _ = self.peer_kind.set(PeerKind::Client(Arc::clone(outbox)));
     }
 
-    /// Marks the connection as a peer's: links are never idle.
+    /// Marks the connection as a peer's link. Links never count as idle.
     pub fn set_peer(&self) {
         let _ = self.peer_kind.set(PeerKind::Node);
     }
@@ -41,12 +41,12 @@ impl ConnectionState {
         self.active.store(now.as_micros(), Ordering::Relaxed);
     }
 
-    /// Ends the connection in favour of a new one.
+    /// Evicts the connection to make room for a new connection.
     pub fn replace(&self) {
         self.replaced.notify_one();
     }
 
-    /// Waits until the connection is replaced.
+    /// Waits until the connection is evicted.
     pub async fn replaced(&self) {
         self.replaced.notified().await;
     }

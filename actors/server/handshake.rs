@@ -26,7 +26,7 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
 type Reader = FrameReader<ReadHalf<Box<dyn Stream>>>;
 
-/// Serves a connection until it ends.
+/// Serves a connection until the connection ends.
 pub async fn serve(
     services: Arc<Services>,
     stream: Box<dyn Stream>,
@@ -55,7 +55,7 @@ pub async fn serve(
     }
 }
 
-/// Sends the error of a connection that was replaced before its handshake was over.
+/// Sends an error on a connection that was evicted before the end of its handshake.
 async fn end_replaced(
     services: &Services,
     listener_kind: ListenerKind,
@@ -63,7 +63,7 @@ async fn end_replaced(
 ) {
     let mut bytes = BytesMut::new();
     last_frame(services.limit_error(listener_kind)).encode(&mut bytes);
-    // The connection ends whether or not the client reads this.
+    // The connection ends whether or not the client reads the error.
     let _ = tokio::time::timeout(REPLACED_TIMEOUT, write.write_all(&bytes)).await;
 }
 
@@ -108,7 +108,7 @@ async fn shake_hands(
             Err(error) => Handshake::Refused(reader, refusal(error)),
             Ok(()) => {
                 services.rebuild.heard(peer, state);
-                // Before this node replies to any read of this peer.
+                // Check for a rollback of the store before this node serves any read from this peer.
                 services.rebuild.check_age(peer, remembered);
                 Handshake::Peer(reader, (peer, incarnation), welcome(Some(peer)))
             }
@@ -160,7 +160,7 @@ async fn check_duplicate(
     Ok(())
 }
 
-/// The reply to a client, or to a peer.
+/// Builds the `Welcome` for a client or a peer.
 fn welcome(services: &Services, peer: Option<NodeId>, version: u16) -> Welcome {
     let identity = &services.identity;
     Welcome {

@@ -1,4 +1,4 @@
-//! The session of a peer: its requests go to the replicas and coordinators of this node.
+//! The session of a peer: the peer's requests go to the replicas and coordinators of this node.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,14 +25,14 @@ use crate::runtime::Stream;
 use crate::shard::{CommandBatch, RequestBatch, Requester};
 use crate::wire::{FrameReader, Outbox, ReplyTo, reply_frame, write_out};
 
-/// Serves a peer that has passed the handshake until its connection ends.
+/// Serves a peer after the handshake, until the connection ends.
 pub async fn serve_peer(
     services: Arc<Services>,
     (peer, incarnation): (NodeId, IncarnationId),
     mut reader: FrameReader<ReadHalf<Box<dyn Stream>>>,
     write: WriteHalf<Box<dyn Stream>>,
 ) {
-    // The peer may have heard of a new bucket while it could not reach this node.
+    // The peer may have learned of a new bucket while disconnected from this node.
     services.sync_buckets(peer);
     let outbox = Arc::new(Outbox::between_nodes());
     services.peer_connections.add(peer, incarnation, &outbox);
@@ -41,7 +41,7 @@ pub async fn serve_peer(
         .link(peer)
         .and_then(|link| link.incarnation());
     if at_address.is_some_and(|other| other != incarnation) {
-        // The peer passed the handshake while its address was unresponsive, but another process replies there now.
+        // The peer was admitted while nothing replied at its address, but another process replies there now.
         return;
     }
     let session = PeerSession {
@@ -72,7 +72,7 @@ struct PeerSession {
     services: Arc<Services>,
     peer: NodeId,
     outbox: Arc<Outbox>,
-    /// Credits for calls in flight; batches are counted separately.
+    /// Credits for calls in flight. Batches are counted separately.
     calls: Arc<Semaphore>,
     /// Credits for calls to extensions.
     extension_calls: Arc<Semaphore>,
@@ -109,7 +109,7 @@ impl PeerSession {
         let Some(ReplicaPut { view, items, sent }) = self.decoded::<ReplicaPut>(frame) else {
             return;
         };
-        // A peer in another phase of a layout change uses other owners. Its records are accepted, and handed off later.
+        // A peer in another phase of a layout change may use other owners. Accept its records, and hand them off later.
         let is_late = view != ring.layout().view();
         let (age, mut failed) = (self.services.check_age(sent), Vec::new());
         for item in items {
@@ -118,7 +118,7 @@ impl PeerSession {
                 Ok(target) => {
                     let synced = target.bucket.durability.is_synced() || item.synced;
                     let action = Action::of_put(item.record, item.repair);
-                    // A non-owner stores a hint, which takes the record to the owners in this node's layout.
+                    // A non-owner stores a hint, so that handoff delivers the record to the current owners.
                     let other = target.owners().first().copied();
                     let stands_in_for = item.stands_in_for.or(other);
                     let command = Command {
@@ -149,7 +149,7 @@ impl PeerSession {
         let (is_late, mut failed) = (view != ring.layout().view(), Vec::new());
         for item in items {
             match self.target(ring, &item.address, is_late || item.fallback) {
-                // This node may own the key in the peer's layout.
+                // A rebuilding node refuses the read, because the node may own the key in the peer's layout.
                 Ok(target)
                     if is_late && !self.owns(&target) && self.services.rebuild.is_rebuilding() =>
                 {
@@ -175,7 +175,7 @@ impl PeerSession {
         }
     }
 
-    /// Fetches the buckets of a peer that names an unknown one.
+    /// Fetches the peer's buckets if the peer has named a bucket that this node does not know.
     fn sync_if_unknown<'a>(&self, mut errors: impl Iterator<Item = &'a ReplicaError>) {
         if errors.any(|error| *error == ReplicaError::UnknownBucket) {
             self.services.sync_buckets(self.peer);
@@ -268,7 +268,7 @@ impl PeerSession {
         })
     }
 
-    /// Handles any other frame: a call with one reply. Calls over the peer's credits are refused.
+    /// Handles a frame that is not a batch, as a call with one reply. Calls over the peer's credits are refused.
     fn call(&self, frame: Frame) {
         let (services, outbox) = (Arc::clone(&self.services), Arc::clone(&self.outbox));
         let of_extensions = frame.kind.is_of_extensions();
@@ -293,7 +293,7 @@ impl PeerSession {
         actix_rt::spawn(async move {
             let handled = services.handle(frame.kind, frame.body, frame.remaining_ms, len_max);
             let outcome = handled.await;
-            // Before the reply: the peer may send its next call at once.
+            // Release the credit before replying, because the peer may send its next call at once.
             drop(credit);
             // A closed connection needs no reply.
             let _ = outbox.push(&reply_frame(frame.kind, frame.call, outcome));
@@ -304,8 +304,8 @@ impl PeerSession {
         match decode(frame.kind, &frame.body) {
             Ok(message) => Some(message),
             Err(error) => {
-                // The peer would wait for replies that can't come; closing the connection fails its
-                // requests.
+                // Close the connection to fail the peer's requests. Otherwise the peer would wait for replies that
+                // can't come.
                 tracing::error!(peer = %self.peer, %error, "malformed message: connection closed");
                 self.outbox.close();
                 None

@@ -1,5 +1,4 @@
-//! The last frame of a connection that is refused, replaced or broken: an error that the client can
-//! read.
+//! The last frame of a refused, evicted or broken connection: an error that tells the client why the connection ends.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,10 +15,10 @@ use super::services::Services;
 use crate::runtime::Stream;
 use crate::wire::{FrameReader, Outbox, ReadError, reply_frame, write_out};
 
-/// The timeout of a refusal.
+/// The timeout for sending an error to a refused connection.
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The timeout for the last frame of a replaced connection.
+/// The timeout for the last frame of an evicted connection.
 pub const REPLACED_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// The error for malformed frames.
@@ -28,7 +27,7 @@ pub fn bad_frame(error: &ReadError) -> RequestError {
     RequestError::BadFrame { cause }
 }
 
-/// The last frame of a connection; it replies to no request.
+/// The last frame of a connection: an error that is not the reply to any request.
 pub fn last_frame(error: RequestError) -> Frame {
     reply_frame(Kind(0), 0, Err(error))
 }
@@ -51,7 +50,7 @@ pub async fn dismiss(
     let _ = tokio::time::timeout(HALF_FRAME_TIMEOUT, leaving).await;
 }
 
-/// Refuses a connection over the limit, in reply to its `Hello`.
+/// Refuses a connection over the connection limit, with an error in reply to the connection's `Hello`.
 pub async fn refuse(services: &Services, listener_kind: ListenerKind, stream: Box<dyn Stream>) {
     let refusing = async {
         let (read, write) = tokio::io::split(stream);
@@ -80,7 +79,7 @@ pub async fn refuse_with(
 }
 
 impl Services {
-    /// The error of a connection that is refused or replaced at the limit.
+    /// The error for a connection that is refused or evicted at the connection limit.
     pub fn limit_error(&self, listener_kind: ListenerKind) -> RequestError {
         match listener_kind {
             ListenerKind::Client => RequestError::TooManyConnections {

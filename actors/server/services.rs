@@ -23,16 +23,16 @@ use crate::wire::ByteBudget;
 
 /// The services shared by a node's listeners.
 pub struct Services {
-    /// Cluster, node and store, for handshakes.
+    /// The ids of cluster, node and store, for handshakes.
     pub identity: PeerIdentity,
     pub cluster_clock: ClusterClock,
     /// Whether the store is rebuilding, and may lack acknowledged writes.
     pub rebuild: Arc<StoreRebuild>,
-    /// The longest time that a record may be in flight.
+    /// The longest time that a record may be in flight between two nodes.
     pub record_life: Duration,
     /// The shards: coordinators and replicas.
     pub shards: Arc<ShardDispatcher>,
-    /// Handlers of all other requests.
+    /// The handlers of requests that don't go to a shard.
     pub router: Arc<Router>,
     /// The kinds that extensions handle.
     pub extensions: Arc<Kinds>,
@@ -89,7 +89,7 @@ pub const CLIENT_REPLY_LEN_MAX: usize = ANSWER_FRAME_LEN_MAX as usize - HEADER_L
 /// The longest body of a reply to a peer.
 pub const PEER_REPLY_LEN_MAX: usize = MESSAGE_LEN_MAX - HEADER_LEN;
 
-/// Refuses a reply over the limit. Only an extension can send one.
+/// Refuses a reply over the size limit. Only an extension can produce such a reply.
 fn unless_too_large(body: Bytes, limit: usize) -> Result<Bytes, RequestError> {
     if body.len() > limit {
         return Err(RequestError::AnswerTooLarge {

@@ -1,7 +1,7 @@
 //! The actor around a shard's coordinator.
 //!
-//! It translates messages into inputs, collects the effects of a burst, and sends them once per burst:
-//! one batch per peer, one list of commands for the replica. A restart loses its operations: their
+//! The actor translates messages into inputs, collects the effects of a burst, and sends the effects once per burst:
+//! one batch per peer, and one list of commands for the replica. A restart loses the operations in flight: their
 //! clients get `Restarted`, and a retry with the same request id is safe.
 
 use std::sync::Arc;
@@ -31,17 +31,17 @@ use crate::failpoints::{Step, step};
 use crate::runtime::{Clock, SharedStats, Snapshot, post};
 use crate::wire::{ForwardedReplies, ReplyTo};
 
-/// After this many idle sweeps the interval grows: their wake-ups are half of an idle node's CPU time.
+/// After this many idle sweeps the sweep interval grows, because sweeps take half of an idle node's CPU time.
 const IDLE_SWEEPS: u32 = 100;
 
-/// The sweep interval while idle: the longest configurable interval, which the failure detector tolerates.
+/// The sweep interval while idle: the longest configurable interval, which the failure detector still tolerates.
 const IDLE_SWEEP: Duration = Duration::from_millis(50);
 
 #[derive(Clone)]
 pub struct CoordinatorParts {
     pub node: NodeId,
     pub shard: ShardId,
-    /// The source of its start numbers.
+    /// Gives each start of the coordinator a unique number.
     pub starts: Arc<StartNumbers>,
     pub ring: Snapshot<Ring>,
     /// The time of the cluster, and the offsets of the peers' clocks.
@@ -70,7 +70,7 @@ pub struct CoordinatorActor {
     local: Vec<Command<Requester>>,
     forwarded: ForwardedReplies,
     flushing: bool,
-    /// A timer for a deadline before the next sweep.
+    /// The timer for a request deadline that falls before the next sweep.
     deadline_timer: Option<SpawnHandle>,
     sweeps: Option<SpawnHandle>,
     /// The sweeps since the last operation.
@@ -120,7 +120,7 @@ impl CoordinatorActor {
         }
     }
 
-    /// Returns to the configured sweep interval at the first operation.
+    /// Returns to the configured sweep interval when an idle coordinator gets an operation.
     fn end_idleness(&mut self, context: &mut Context<Self>) {
         if self.machine.operations() > 0 && std::mem::take(&mut self.idle_sweeps) >= IDLE_SWEEPS {
             self.sweep_every(self.parts.sweep, context);
@@ -132,8 +132,8 @@ impl CoordinatorActor {
         stats.report_coordinator(&self.machine, now);
     }
 
-    /// Sets a timer for a deadline before the next sweep, so that its client gets a timely reply. There
-    /// is one timer at a time, since a context polls each at every wake.
+    /// Sets a timer for a request deadline that falls before the next sweep, so that the client gets a timely reply.
+    /// Only one timer exists at a time, because actix polls every timer at every wake-up.
     fn set_deadline_timer(&mut self, context: &mut Context<Self>) {
         if let Some(timer) = self.deadline_timer.take() {
             context.cancel_future(timer);
@@ -176,7 +176,7 @@ impl CoordinatorActor {
         let waiting = !self.local.is_empty() || !self.peer_batches.is_empty();
         if waiting && !self.flushing {
             self.flushing = true;
-            // Handled when the mailbox is drained: once per burst, and at once when idle.
+            // `Flush` is handled once the mailbox is empty: once per burst, or at once on an idle shard.
             context.notify(Flush);
         }
     }
@@ -212,7 +212,7 @@ fn machine(parts: &CoordinatorParts) -> Coordinator<ReplyTo> {
         parts.secret.clone(),
         parts.options,
     );
-    // After a restart, no event reports the links that are already up.
+    // Read the links' states directly: after a restart, no event reports the links that are already up.
     let links = parts.links.current();
     let up = links.values().filter(|link| link.is_up());
     up.for_each(|link| machine.on_peer_up(link.peer()));
@@ -264,14 +264,14 @@ impl Handler<Requests> for CoordinatorActor {
     }
 }
 
-/// Delivers the record of a key to an owner that has missed it.
+/// Delivers the record of a key to an owner that has missed a write.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct HandOff {
-    /// Gets an empty reply once the owner has synced the record.
+    /// The handle that gets an empty reply once the owner has synced the record.
     pub reply_to: ReplyTo,
     pub missed: Box<Missed>,
-    /// The time by which the owner has to store it.
+    /// The time by which the owner has to store the record.
     pub deadline: Moment,
 }
 
@@ -319,7 +319,7 @@ impl Handler<LocalReplies> for CoordinatorActor {
 
     fn handle(&mut self, LocalReplies(replies): LocalReplies, context: &mut Self::Context) {
         let now = self.parts.clock.now();
-        // At least as new as the ring with which the replica executed the commands.
+        // Refresh the ring, so that it is at least as new as the ring that the replica used for the commands.
         self.parts.ring.update(self.machine.ring_mut());
         for (operation, reply) in replies {
             step(Step::CoordinatorReplies);
@@ -347,7 +347,7 @@ impl Handler<RecordsLost> for CoordinatorActor {
     }
 }
 
-/// This shard's replica has restarted and lost its commands.
+/// This shard's replica has restarted and lost the commands in flight.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct ReplicaRestarted;

@@ -1,5 +1,5 @@
-//! Dispatch to a node's shards: requests go to the coordinator of the key's shard, commands to its
-//! replica, each burst as one message per shard.
+//! Dispatch to a node's shards. Requests go to the coordinator of the key's shard, and commands go to that shard's
+//! replica. Each shard gets one message per burst.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -45,8 +45,8 @@ impl ShardDispatcher {
         u16::try_from(self.replicas.len()).unwrap_or(u16::MAX)
     }
 
-    /// The time limit for a request whose sender waits `remaining_ms`; 0 if the sender sent none. It
-    /// leaves time for the reply to travel.
+    /// The time limit for a request whose sender waits `remaining_ms`, which is 0 if the sender gave no timeout. The
+    /// limit leaves time for the reply to travel to the sender.
     pub fn time_limit(&self, remaining_ms: u32) -> Duration {
         let wanted = match remaining_ms {
             0 => self.request_timeout,
@@ -60,7 +60,7 @@ impl ShardDispatcher {
         self.clock.now().after(self.time_limit(remaining_ms))
     }
 
-    /// Delivers a record to an owner that has missed it. The credits of the sender bound it.
+    /// Delivers a record to an owner that has missed a write. The caller's credits limit the deliveries in flight.
     pub fn hand_off(&self, reply_to: ReplyTo, missed: Missed, deadline: Moment) {
         let shard = missed.target.shard(self.shards()).index();
         let handoff = HandOff {
@@ -82,7 +82,7 @@ impl ShardDispatcher {
         sum
     }
 
-    /// Repairs a corrupt record of this node. The credits of the sender bound it.
+    /// Repairs a corrupt record of this node. The caller's credits limit the repairs in flight.
     pub fn repair_local(&self, reply_to: ReplyTo, target: Target) {
         let shard = target.shard(self.shards()).index();
         post(
@@ -108,7 +108,7 @@ impl ShardDispatcher {
     }
 }
 
-/// Requests of one burst, by the shard that coordinates them.
+/// The requests of one burst, grouped by coordinating shard.
 pub struct RequestBatch<'a> {
     dispatcher: &'a ShardDispatcher,
     ring: Guard<Arc<Ring>>,
@@ -130,7 +130,7 @@ impl RequestBatch<'_> {
         }
     }
 
-    /// Sends the burst. The credits of the requests' sender bound it.
+    /// Sends the requests to their shards. The sender's credits limit the number of requests.
     pub fn send(self) {
         for (coordinator, requests) in self.dispatcher.coordinators.iter().zip(self.by_shard) {
             if !requests.is_empty() {
@@ -149,7 +149,7 @@ impl RequestBatch<'_> {
     }
 }
 
-/// Commands of one burst, by the shard that holds their records.
+/// The commands of one burst, grouped by the shard that holds the record.
 pub struct CommandBatch<'a> {
     dispatcher: &'a ShardDispatcher,
     by_shard: Vec<Vec<Command<Requester>>>,
@@ -161,7 +161,7 @@ impl CommandBatch<'_> {
         self.by_shard[shard.index()].push(command);
     }
 
-    /// Sends the burst. The credits of the peer bound it.
+    /// Sends the commands to their shards. The peer's credits limit the number of commands.
     pub fn send(self) {
         for (replica, commands) in self.dispatcher.replicas.iter().zip(self.by_shard) {
             if !commands.is_empty() {

@@ -1,4 +1,4 @@
-//! One shard: its coordinator, its replica, and the dispatch to them.
+//! One shard: its coordinator, its replica, and the dispatch of messages to both.
 
 mod coordinator;
 mod dispatcher;

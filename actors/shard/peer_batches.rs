@@ -14,7 +14,7 @@ use crate::bridge::{Link, ShardLinks};
 use crate::failpoints::{Step, step};
 use crate::wire::{Closed, packed};
 
-/// Items collected while the mailbox drains, sent as size-capped frames.
+/// The items for peers that a coordinator collects during a burst, to be sent in frames of limited size.
 #[derive(Debug, Default)]
 pub struct PeerBatches {
     peers: BTreeMap<NodeId, PeerBatch>,

@@ -10,7 +10,7 @@ use cartwheel::node::{NodeId, ShardId};
 pub struct PeerStates(Mutex<Overview>);
 
 impl PeerStates {
-    /// Records a shard's view of a peer, and logs it if the node's overall view has changed.
+    /// Records a peer's state as one shard sees it, and logs any change of the peer's node-wide state.
     pub fn report(&self, shard: ShardId, peer: NodeId, health: Health) {
         let mut overview = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let news = overview.take(shard, peer, health);

@@ -1,8 +1,8 @@
 //! The actor around a shard's replica.
 //!
-//! It sends batches to the committer and receives completions. A restart loses all unacknowledged
-//! writes: the replica starts anew with a fresh origin, once the committer has written the queued
-//! batches, and notifies its coordinator.
+//! The actor sends batches to the committer and receives completions. A restart loses all unacknowledged writes. Once
+//! the committer has written the queued batches, the restarted replica begins with a new origin, and notifies the
+//! shard's coordinator.
 
 use std::sync::{Arc, Weak};
 
@@ -34,13 +34,13 @@ use crate::failpoints::{Step, step};
 use crate::runtime::{Completions, Runtime, SharedStats, Sink, Snapshot, StoreRebuild, post};
 use crate::wire::Outbox;
 
-/// The advice for a store whose slice clocks are damaged: every start would fail on them.
+/// The advice to operators if the stored slice clocks are damaged, which would make every start of the node fail.
 const WITHOUT_CLOCKS: &str = "If the other nodes are intact, start with an empty directory";
 
 /// The sender of a command, which gets the reply.
 #[derive(Clone, Debug)]
 pub enum Requester {
-    /// The coordinator of its own shard.
+    /// The coordinator of the replica's own shard.
     Coordinator,
     /// A coordinator of another node, over this connection.
     Peer(Arc<Outbox>),
@@ -56,7 +56,7 @@ pub struct ReplicaParts {
     pub secret: ContextSecret,
     /// The capacity of the record cache in bytes.
     pub cache_bytes: usize,
-    /// The ring, for the view that replies carry.
+    /// The ring, for the epoch and phase that replies carry.
     pub ring: Snapshot<Ring>,
     /// The quota for further hints.
     pub hint_quota: Snapshot<HintQuota>,
@@ -82,11 +82,11 @@ pub struct ReplicaActor {
     entropy: Box<dyn Entropy + Send>,
     pub(super) effects: Vec<Effect<Requester>>,
     flushing: bool,
-    /// Whether a continuation of large reads is scheduled.
+    /// Whether postponed reads of large records are scheduled to continue.
     resuming: bool,
-    /// Set until the Merkle trees are loaded: commands wait for them.
+    /// The startup state, until the Merkle trees are loaded. Commands wait during the startup.
     pub(super) startup: Option<ReplicaStartup>,
-    /// Open connections that have sent commands. A restart closes them, since it loses some of their replies.
+    /// The open peer connections that have sent commands. A restart loses replies, and so closes these connections.
     peers: Vec<Weak<Outbox>>,
 }
 
@@ -135,7 +135,7 @@ impl ReplicaActor {
             if let Action::Delivered(delivery) = &mut command.action
                 && delivery.on_fallback
             {
-                // This node may have become an owner since the delivery began.
+                // This node may have become an owner of the key since the hint's delivery began.
                 let placement = self.parts.ring.read().placement(command.key.slice());
                 delivery.on_fallback = !placement.owners().contains(&self.parts.node);
             }
@@ -184,7 +184,7 @@ impl ReplicaActor {
         }
     }
 
-    /// Reads the stored slice clocks: a few hundred entries, once.
+    /// Reads the stored slice clocks, a few hundred entries, once at the replica's start.
     fn clocks(&self) -> Result<Clocks, String> {
         let (from, until) = ClockKey::RANGE;
         let store = &self.parts.runtime.store;
@@ -222,7 +222,7 @@ impl ReplicaActor {
     pub(super) fn flush_soon(&mut self, context: &mut Context<Self>) {
         if !self.flushing {
             self.flushing = true;
-            // Handled when the mailbox is drained: one batch a burst.
+            // `Flush` is handled once the mailbox is empty, so each burst becomes one batch.
             context.notify(Flush);
         }
     }
@@ -230,7 +230,7 @@ impl ReplicaActor {
     fn flush(&mut self) {
         self.flushing = false;
         self.machine.flush(&mut self.effects);
-        // Before the batches: a reader that sees the replacement of a lost record must also see the new origin.
+        // Publish the origin before the batches: whoever sees a lost record's replacement must see the new origin.
         self.report();
         let mut replies = ReplicaReplies::default();
         let (shard, mut accepted) = (self.parts.shard, Vec::new());
@@ -258,9 +258,9 @@ impl ReplicaActor {
             store.load_each(shard, Family::Objects, loads);
         }
         step(Step::ReplicaEffects);
-        // Before the replies: a write with a reply is already queued for the observers.
+        // Feed the observers before replying, so that every acknowledged write is already queued for the observers.
         self.parts.observers.offer(&accepted);
-        // Also before the replies, which may start a repair: by then, writes in flight must not count the lost record.
+        // Report lost records before a reply can start a repair, so that writes in flight no longer count them.
         if !lost.is_empty() {
             post(&self.parts.coordinator, RecordsLost(lost));
         }
@@ -279,8 +279,8 @@ impl ReplicaActor {
         self.parts.stats.lock().report_replica(&self.machine);
     }
 
-    /// Continues large reads after newly arrived commands. The coordinator and the sessions run on the
-    /// same thread: a notification would be handled before any of them runs.
+    /// Schedules the postponed large reads after newly arrived commands. An actix notification would not do: it would
+    /// be handled before the coordinator and the sessions, which share this thread, can run.
     fn resume_soon(&mut self, context: &mut Context<Self>) {
         if self.machine.has_postponed() && !self.resuming {
             self.resuming = true;
@@ -316,7 +316,7 @@ impl Actor for ReplicaActor {
         self.report();
         let drained = self.startup.as_ref().and_then(|startup| startup.drained);
         if let Some(ticket) = drained {
-            // Completes after all batches queued by the shard's earlier incarnations.
+            // This barrier completes after all batches that the replica queued before its restart.
             self.parts.runtime.store.submit(Submission {
                 shard: self.parts.shard,
                 ticket,
@@ -330,7 +330,7 @@ impl Actor for ReplicaActor {
 
 impl Supervised for ReplicaActor {
     fn restarting(&mut self, _: &mut Self::Context) {
-        // The replies to peers are lost: closing their links fails the requests.
+        // The replies to peers are lost, so close the peers' links to fail their requests.
         let peers = std::mem::take(&mut self.peers);
         peers
             .iter()
@@ -362,7 +362,7 @@ impl Handler<Completions> for ReplicaActor {
             if self.startup.is_some() && !has_failed {
                 self.open(completion);
             } else {
-                // A ticket of an earlier incarnation is unknown here.
+                // The replica ignores tickets from before its restart.
                 let effects = &mut self.effects;
                 self.machine
                     .complete(completion, &mut *self.entropy, effects);

@@ -18,7 +18,7 @@ use crate::runtime::post;
 use crate::wire::{Outbox, packed, reply_frame};
 use cartwheel::version::Stamp;
 
-/// The replies of a burst: those for the local coordinator, and those for peers by connection.
+/// The replies of a burst: replies to the local coordinator, and replies to peers, grouped by connection.
 #[derive(Default)]
 pub struct ReplicaReplies {
     local: Vec<(OperationId, ReplicaReply)>,
@@ -31,7 +31,7 @@ struct PeerReplies {
     failed: Vec<(OperationId, ReplicaError)>,
     outranked: Vec<(OperationId, Stamp)>,
     got: Vec<(OperationId, RecordReply)>,
-    /// Bytes of records among them.
+    /// The bytes of the records in the collected replies.
     bytes: usize,
 }
 
@@ -74,7 +74,7 @@ impl ReplicaReplies {
         &mut self.peers[at]
     }
 
-    /// Sends everything: one message to the local coordinator, a few frames a connection.
+    /// Sends all replies: one message to the local coordinator, and a few frames to each peer connection.
     pub fn send(self, view: View, coordinator: &Addr<CoordinatorActor>) {
         if !self.local.is_empty() {
             post(coordinator, LocalReplies(self.local));
@@ -124,8 +124,8 @@ impl PeerReplies {
         self.got.push(reply);
     }
 
-    /// A peer that does not read its replies gets no more records until it does, and never more than its
-    /// link accepts. Replies without a record always pass: a failure keeps its cause.
+    /// Replaces a record with an error if the peer has too many unread replies, or the record is too large for the
+    /// link. Replies without a record are never replaced, so a failure keeps its cause.
     fn bounded(&self, reply: RecordReply) -> RecordReply {
         let RecordReply::Record(record) = reply else {
             return reply;
@@ -148,7 +148,7 @@ fn reply_len((_, reply): &(OperationId, RecordReply)) -> usize {
 }
 
 fn push(outbox: &Outbox, kind: Kind, body: bytes::Bytes) {
-    // A disconnected peer fails its operations itself.
+    // If the push fails, the peer is disconnected, and fails its own operations.
     let _ = outbox.push(&reply_frame(kind, 0, Ok(body)));
 }
 

@@ -14,7 +14,7 @@ use cartwheel::version::Origin;
 use super::dispatcher::ShardDispatcher;
 use super::replica::ReplicaActor;
 
-/// Reads the hashes of tree nodes, in order; `None` for an unknown hash. There is no reply while the replica starts.
+/// Reads the hashes of tree nodes, in order; `None` for an unknown hash. A starting replica does not reply.
 #[derive(Message)]
 #[rtype(result = "Option<Vec<Option<u64>>>")]
 pub struct ReadSums(pub Vec<TreeNode>);
@@ -31,7 +31,7 @@ impl Handler<ReadSums> for ReplicaActor {
     }
 }
 
-/// Reads the root hashes and clocks of slices. There is no reply while the replica starts.
+/// Reads the root hashes and clocks of slices. A starting replica does not reply.
 #[derive(Message)]
 #[rtype(result = "Option<SlicesRead>")]
 pub struct ReadSlices(pub Vec<SliceId>);
@@ -40,7 +40,7 @@ pub struct ReadSlices(pub Vec<SliceId>);
 pub struct SlicesRead {
     /// The origin of the shard's next dot. If the origin changes later, the shard may have lost a record.
     pub origin: Origin,
-    /// Each slice with its root hash and clock.
+    /// Each slice with its Merkle root hash and its slice clock.
     pub slices: Vec<(SliceId, Option<Sum>, SliceClock)>,
 }
 
@@ -77,11 +77,11 @@ impl ShardDispatcher {
     }
 }
 
-/// Joins a peer's slice clocks, after all its records of these slices were merged.
+/// Merges a peer's slice clocks into the local clocks, after all the peer's records of these slices were merged.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct JoinClocks {
-    /// The shard's origin before the first of these records was merged.
+    /// The shard's origin before the first of the peer's records was merged.
     pub origin: Origin,
     pub clocks: Vec<(SliceId, Arc<SliceClock>)>,
 }
@@ -101,7 +101,7 @@ impl Handler<JoinClocks> for ReplicaActor {
     }
 }
 
-/// Clears dirty slices that their owner has since repaired.
+/// Clears the dirty marks of slices that the owner has since repaired.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct RemoveDirtySlices(pub Vec<DirtySlice>);

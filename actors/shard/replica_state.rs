@@ -1,5 +1,5 @@
-//! The replica state on which the safety of anti-entropy depends. Unlike the stats, it must be published before each
-//! batch goes to the store.
+//! The replica state on which the safety of anti-entropy depends. Unlike the stats, this state must be published before
+//! each batch goes to the store.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -22,7 +22,7 @@ impl ReplicaState {
         Origin(self.origin.load(Ordering::SeqCst))
     }
 
-    /// Whether records wait for the store, which range reads don't show yet.
+    /// Whether records are queued for the store. Range reads don't see queued records.
     pub fn has_unwritten(&self) -> bool {
         self.has_unwritten.load(Ordering::SeqCst)
     }

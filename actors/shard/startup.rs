@@ -1,4 +1,4 @@
-//! The start of a replica: commands wait for the committer, and then for the trees.
+//! The start of a replica: commands wait until earlier batches are written and the Merkle trees are loaded.
 
 use cartwheel::merkle::{Forest, LeafLoad};
 use cartwheel::replica::Command;
@@ -8,10 +8,10 @@ use super::replica::Requester;
 
 pub struct ReplicaStartup {
     pub is_restart: bool,
-    /// The barrier batch, queued after the batches of earlier incarnations; `None` once it is written.
+    /// The barrier batch, queued after all batches from before the restart; `None` once the barrier is written.
     pub drained: Option<Ticket>,
     pub leaves: LeafLoad,
-    /// The load in flight.
+    /// The read of Merkle leaves that is in flight.
     pub loading: Option<Ticket>,
     /// The commands that arrived during the startup.
     pub waiting: Vec<Command<Requester>>,
@@ -29,12 +29,12 @@ impl ReplicaStartup {
                 self.loading = None;
                 self.leaves.loaded(read)
             }
-            // A completion for an earlier incarnation.
+            // Ignore a completion from before the replica's restart.
             _ => None,
         }
     }
 
-    /// The leaves to load next, once the committer is done.
+    /// The Merkle leaves to load next, once the barrier batch is written.
     pub fn next(&mut self, ticket: Ticket) -> Option<Range> {
         if self.drained.is_some() || self.loading.is_some() {
             return None;

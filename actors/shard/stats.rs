@@ -1,4 +1,4 @@
-//! The stats of one shard. Its actors publish them, so that no reader waits for an actor on the data path.
+//! The stats of one shard. The shard's actors publish the stats, so that readers never wait for a busy actor.
 
 use cartwheel::coordination::Coordinator;
 use cartwheel::counters::{CoordinatorCounters, ReplicaCounters};
@@ -7,7 +7,7 @@ use cartwheel::replica::Replica;
 use cartwheel::time::Moment;
 use cartwheel::version::Origin;
 
-/// The latest stats of a shard: the coordinator reports at each sweep, the replica at the end of each burst.
+/// The latest stats of a shard. The coordinator reports at each sweep, and the replica reports after each burst.
 #[derive(Clone, Debug, Default)]
 pub struct ShardStats {
     /// The time of the coordinator's report.

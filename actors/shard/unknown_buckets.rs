@@ -1,6 +1,6 @@
-//! Requests for buckets that this node does not know. They wait until the peers were asked.
+//! Requests for buckets that this node does not know. Such a request waits while the node asks its peers.
 //!
-//! They have their own limit, apart from those of the coordinators: any client can send unknown bucket names.
+//! These requests have a byte limit separate from the coordinators', since any client can send unknown bucket names.
 
 use std::sync::Arc;
 
@@ -17,13 +17,13 @@ use crate::cluster::KnownBuckets;
 use crate::runtime::{Clock, post};
 use crate::wire::ReplyTo;
 
-/// Holds requests for unknown buckets, then dispatches them to their shards.
+/// Holds requests for unknown buckets until the peers have replied, and dispatches the requests to their shards.
 #[derive(Clone)]
 pub struct UnknownBuckets {
     /// Looks up buckets, locally and at the peers.
     pub buckets: KnownBuckets,
     clock: Arc<dyn Clock>,
-    /// One permit for each byte.
+    /// The free capacity for waiting requests, as one permit per byte.
     free: Arc<Semaphore>,
 }
 
@@ -37,7 +37,7 @@ impl UnknownBuckets {
         }
     }
 
-    /// Dispatches a request to its shard once the peers were asked for its bucket.
+    /// Asks the peers for a request's bucket, and afterwards dispatches the request to its shard.
     pub fn send_later(
         &self,
         coordinators: &[Addr<CoordinatorActor>],
@@ -59,7 +59,7 @@ impl UnknownBuckets {
         });
     }
 
-    /// The ring after the peers were asked, within the deadline of the request.
+    /// Asks the peers for a request's bucket within the request's deadline, and returns the updated ring.
     async fn ask(&self, request: &ClientRequest<ReplyTo>) -> Result<Arc<Ring>, RequestError> {
         let wait = request.deadline.since(self.clock.now());
         let asked = tokio::time::timeout(wait, self.buckets.ring_of(request.key_request.bucket()));

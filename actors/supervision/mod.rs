@@ -1,11 +1,11 @@
 //! Supervision that survives panics.
 //!
-//! actix's own supervisor does not restart an actor that panicked. This one polls the actor's context
-//! itself and catches the unwind: address, mailbox and queued messages survive, and only the message in
-//! hand is lost. `restarting` gets the old struct, so it has to rebuild all state.
+//! actix's own supervisor does not restart an actor that panicked. This supervisor polls the actor's context itself and
+//! catches the unwind: address, mailbox and queued messages survive, and only the message being handled is lost.
+//! `restarting` gets the old struct, so `restarting` has to rebuild all state.
 //!
-//! Extensions have a separate supervisor (`extension/supervisor.rs`), since their failures must not end
-//! the node.
+//! Extensions have a separate supervisor (`extension/supervisor.rs`), since an extension's failures must not end the
+//! node.
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -29,13 +29,13 @@ pub struct Supervision {
     /// Restarts by the name of the actor.
     restarts: SharedStats<BTreeMap<&'static str, u64>>,
     failpoints: Failpoints,
-    /// Called with the name of an actor whose budget is spent.
+    /// Called with the name of an actor whose restart budget is spent.
     exhausted: Box<dyn Fn(&'static str) + Send + Sync>,
 }
 
 impl Supervision {
-    /// Supervision with a restart budget. `exhausted` is called when it is spent, and decides whether
-    /// the node ends.
+    /// Creates supervision with a restart budget. `exhausted` is called when an actor has spent the budget, and decides
+    /// whether the node ends.
     pub fn new(
         budget: RestartRule,
         clock: Arc<dyn Clock>,
@@ -50,7 +50,7 @@ impl Supervision {
         })
     }
 
-    /// Restarts of all actors. An extension's restart counts only after a failpoint's panic.
+    /// The number of restarts of all actors. An extension's restart counts only if a failpoint caused the panic.
     pub fn restarts(&self) -> u64 {
         self.restarts.lock().values().sum()
     }
@@ -80,7 +80,7 @@ impl Supervision {
         self.start_while(name, mailbox, actor, || true);
     }
 
-    /// Like `start`, for an actor that may end permanently once it is no longer needed.
+    /// Like `start`, for an actor that may end permanently when no longer needed.
     pub fn start_while<A>(
         self: &Arc<Self>,
         name: &'static str,
@@ -106,8 +106,8 @@ impl Supervision {
 struct Supervisor<A: Actor<Context = Context<A>> + Supervised> {
     name: &'static str,
     actor: ContextFut<A, Context<A>>,
-    /// actix restarts no actor without addresses: an actor that receives no messages, like a link, would
-    /// end at its first panic.
+    /// Keeps the actor restartable. actix does not restart an actor that has no address left, so an actor that receives
+    /// no messages, like a link, would end at its first panic.
     address: Addr<A>,
     failpoint: Failpoint,
     supervision: Arc<Supervision>,
@@ -162,11 +162,11 @@ impl<A: Actor<Context = Context<A>> + Supervised> Future for Supervisor<A> {
 pub(crate) enum End {
     /// The actor stopped itself.
     Stopped,
-    /// The actor panicked; `planned` if by a failpoint.
+    /// The actor panicked. `planned` is true if a failpoint caused the panic.
     Panicked { reason: String, planned: bool },
 }
 
-/// Polls an actor and catches its panic. Ready when its incarnation has ended.
+/// Polls an actor and catches its panic. Returns `Ready` when the actor has stopped or panicked.
 pub(crate) fn poll<A: Actor<Context = Context<A>>>(
     actor: &mut ContextFut<A, Context<A>>,
     failpoint: &Failpoint,
@@ -182,7 +182,7 @@ pub(crate) fn poll<A: Actor<Context = Context<A>>>(
     }
 }
 
-/// The text of a panic. Its payload may panic when it is dropped, and so may the payload of that panic.
+/// Extracts the text of a panic. Dropping the panic's payload may panic again, repeatedly.
 pub(crate) fn reason(panic: Box<dyn Any + Send>) -> String {
     let text = panic.downcast_ref::<&str>().copied();
     let text = text.or_else(|| panic.downcast_ref::<String>().map(String::as_str));

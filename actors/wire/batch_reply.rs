@@ -75,9 +75,9 @@ impl BatchReply {
 }
 
 impl Slots {
-    /// Refuses an outcome that exceeds the reply's limit: the client reads it in another batch. The
-    /// first always fits, so each batch returns at least one value. Acknowledged writes are never
-    /// refused, only reads and errors with values.
+    /// Refuses an outcome that would make the batch's reply too large; the client must read the key in another batch.
+    /// The first outcome always fits, so each batch returns at least one value. Only reads and errors that carry values
+    /// are refused, never acknowledged writes.
     fn unless_too_large(
         &mut self,
         outcome: Result<Bytes, RequestError>,
@@ -88,7 +88,7 @@ impl Slots {
             Err(error) => error.values_len(),
         };
         let (len, limit) = (self.bytes + bytes, CLIENT_FRAME_LEN_MAX);
-        // The reply to a batch of writes is sent even under backpressure, so the values are dropped here.
+        // The reply to a batch of writes is sent even under backpressure, so errors with values are refused here.
         let full = outcome.is_err() && self.reply_to.as_ref().is_some_and(ReplyTo::is_full);
         if bytes > 0 && (full || self.bytes > 0 && len > limit as usize) {
             let (len, limit) = (len as u64, u64::from(limit));
@@ -99,8 +99,8 @@ impl Slots {
     }
 }
 
-/// The encoded `Outcomes` of bodies that are encoded already: an array of one field, the array of the
-/// items, each a map of one entry, `Ok` or `Err`.
+/// Builds the encoded `Outcomes` from already encoded bodies. `Outcomes` is an array whose only element is the array of
+/// items, and each item is a map with one entry, `Ok` or `Err`.
 fn joined(outcomes: &[&Result<Bytes, RequestError>]) -> Bytes {
     let mut body = BytesMut::new();
     body.put_u8(0x91);

@@ -1,15 +1,15 @@
 //! Node-wide budget for bytes held for clients: unread replies or unfinished requests.
 //!
-//! One connection may hold tens of megabytes, and four thousand of them more than any machine's memory.
-//! Each connection has a small share that is always free. Over the budget, only connections above their
-//! share are throttled.
+//! One connection may hold tens of megabytes, so four thousand connections could exhaust any machine's memory. Each
+//! connection has a small share that does not count against the budget. While the budget is spent, only connections
+//! above their share are throttled.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use cartwheel::limits::{UNREAD_BYTES_MAX, UNREAD_SHARE_BYTES};
 
-/// The bytes above the shares of all connections.
+/// Counts the bytes that all connections hold above their shares.
 #[derive(Debug)]
 pub struct ByteBudget {
     bytes: AtomicUsize,
@@ -35,7 +35,7 @@ impl ByteBudget {
     }
 }
 
-/// The part of one connection in the budget.
+/// One connection's usage of the budget.
 #[derive(Debug)]
 pub(crate) struct Part {
     all: Arc<ByteBudget>,
@@ -51,8 +51,8 @@ impl Part {
         }
     }
 
-    /// Sets the bytes that the connection holds. Small amounts, the usual case, touch no memory shared
-    /// between shards. Calls must not overlap, or the total drifts.
+    /// Sets the bytes that the connection holds. An amount within the connection's share, the usual case, touches no
+    /// memory shared between shards. Calls must not run concurrently, or the total becomes wrong.
     pub fn update(&self, held: usize) {
         let over = held.saturating_sub(self.all.share);
         let before = self.counted.load(Ordering::Relaxed);

@@ -9,7 +9,7 @@ use super::frames::reply_frame;
 use super::outbox::Outbox;
 use super::packing::packed;
 
-/// Replies by connection: each connection gets one frame, or several where they are long.
+/// Replies grouped by connection. Each connection gets one frame, or several frames if the replies are long.
 #[derive(Debug, Default)]
 pub struct ForwardedReplies {
     peers: Vec<(Arc<Outbox>, Vec<ForwardedItem>)>,
@@ -34,7 +34,7 @@ impl ForwardedReplies {
     }
 }
 
-/// A coordinator that panics in the middle of a burst still sends the replies it had decided.
+/// A coordinator that panics in the middle of a burst still sends the replies collected so far.
 impl Drop for ForwardedReplies {
     fn drop(&mut self) {
         self.send();
@@ -43,11 +43,11 @@ impl Drop for ForwardedReplies {
 
 pub(super) fn send_forwarded(outbox: &Outbox, items: Vec<ForwardedItem>) {
     let body = encode(&Forwarded { items });
-    // The push fails only if the connection is closed: the peer counts its requests as failed.
+    // The push fails only if the connection is closed, and the peer then counts its requests as failed.
     let _ = outbox.push(&reply_frame(Forward::KIND, 0, Ok(body)));
 }
 
-/// An error with values is as long as a read.
+/// The size of a reply. An error that carries siblings can be as large as the reply to a read.
 fn reply_len(item: &ForwardedItem) -> usize {
     match &item.outcome {
         Ok(body) => body.len(),

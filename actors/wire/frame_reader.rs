@@ -15,15 +15,15 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::wire::byte_budget::{ByteBudget, Part};
 
-/// Bytes per read: a burst of small frames, or some chunks.
+/// The size of one socket read: enough for a burst of small frames, or for some chunks.
 const READ_LEN: usize = 64 * 1024;
 
-/// The most frames per call: after a large frame the buffer may hold megabytes of small ones, and the
-/// caller checks its credits only between two calls.
+/// The most frames returned per call. After a large frame the buffer may hold megabytes of small frames, and the caller
+/// checks its credits only between calls.
 const FRAMES_AT_ONCE_MAX: usize = SESSION_REQUESTS_MAX as usize;
 
-/// The most bytes of frames per call, except for the last frame: a batch can hold two hundred requests
-/// per kilobyte.
+/// The most bytes of frames returned per call, not counting the last frame. The limit is needed because a batch can
+/// hold two hundred requests per kilobyte.
 const BYTES_AT_ONCE_MAX: usize = 4 * READ_LEN;
 
 #[derive(Debug)]
@@ -33,11 +33,11 @@ pub struct FrameReader<R> {
     limit: u32,
     chunks: Option<Chunks>,
     received: u64,
-    /// For clients: the connection's part in the budget for unfinished requests.
+    /// On a client connection: the connection's usage of the budget for unfinished requests.
     unfinished: Option<Part>,
-    /// Bytes still to skip of a dropped frame.
+    /// The remaining bytes of a dropped frame, which are still to be skipped.
     dropping: usize,
-    /// The error to return once the frames before it are taken.
+    /// The error to return after the caller has taken all earlier frames.
     broken: Option<ReadError>,
 }
 
@@ -45,27 +45,27 @@ pub struct FrameReader<R> {
 #[derive(Debug)]
 struct Chunks {
     streams: BTreeMap<u64, BytesMut>,
-    /// Their total bytes.
+    /// The total bytes of the incomplete messages.
     bytes: usize,
     bytes_max: usize,
 }
 
-/// An error of reading a connection. All but `OverBudget` end it.
+/// An error while reading a connection. Every error except `OverBudget` ends the connection.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
-    /// The remote side closed the connection, or it broke.
+    /// The remote side closed the connection, or the connection broke.
     #[error("connection closed: {0}")]
     Ended(#[from] std::io::Error),
     /// Malformed bytes.
     #[error(transparent)]
     Frame(#[from] FrameError),
-    /// A reply where only requests are accepted.
+    /// A reply arrived on a connection that accepts only requests.
     #[error("the frame of call {call} is flagged as a reply; only requests are accepted")]
     Reply { call: u64 },
-    /// A chunk from a client.
+    /// A client sent a chunk, which only nodes may do.
     #[error("the frame of call {call} is flagged as a chunk; clients must send whole frames")]
     ChunkOfClient { call: u64 },
-    /// A client's frame that was not complete in time.
+    /// A client did not finish sending a frame in time.
     #[error(
         "incomplete frame: {bytes} bytes received within {} seconds",
         HALF_FRAME_TIMEOUT.as_secs()
@@ -74,22 +74,21 @@ pub enum ReadError {
         /// The bytes received.
         bytes: usize,
     },
-    /// The budget for unfinished requests is spent. The frame is dropped, and the connection can be read
-    /// on.
+    /// The budget for unfinished requests is spent. The frame is dropped, and the connection stays usable.
     #[error(
         "the frame of call {call} is dropped: too many bytes of unfinished requests on this node"
     )]
     OverBudget { kind: Kind, call: u64 },
-    /// Chunks over the limits.
+    /// The incomplete chunked messages exceed the limit of their number or of their bytes.
     #[error(
         "too many chunks: {streams} streams (limit {CHUNK_STREAMS_MAX}), {bytes} bytes (limit {bytes_max})"
     )]
     Chunk {
-        /// Incomplete messages.
+        /// The number of incomplete messages.
         streams: usize,
-        /// Their bytes.
+        /// The bytes of the incomplete messages.
         bytes: usize,
-        /// The limit of their bytes.
+        /// The most bytes that incomplete messages may hold.
         bytes_max: usize,
     },
     /// Reassembled chunks that do not form a frame.
@@ -98,7 +97,7 @@ pub enum ReadError {
 }
 
 impl<R: AsyncRead + Unpin> FrameReader<R> {
-    /// Reads a client's connection: frames come whole, and incomplete ones count against `unfinished`.
+    /// Reads a client's connection. Frames are not chunked, and incomplete frames count against `unfinished`.
     pub fn from_client(source: R, limit: u32, unfinished: &Arc<ByteBudget>) -> Self {
         let unfinished = Some(Part::of(unfinished));
         Self {
@@ -140,8 +139,8 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         self.received
     }
 
-    /// Waits for the first frame, under a lower length limit: a sender that has not identified itself
-    /// gets little memory. Further bytes stay for [`Self::frames`].
+    /// Waits for the first frame, under a lower length limit: a sender that has not identified itself gets little
+    /// memory. Bytes after the first frame stay buffered for [`Self::frames`].
     pub async fn first_frame(&mut self) -> Result<Frame, ReadError> {
         loop {
             if let Parsed::Frame(frame) = Frame::parse(&mut self.buffer, HELLO_FRAME_LEN_MAX)? {
@@ -151,10 +150,10 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         }
     }
 
-    /// Waits for at least one frame and takes the complete ones, up to a cap. Frames before a protocol
-    /// error are returned first, and the error at the next call.
+    /// Waits for at least one frame and takes all complete frames, up to a cap. If a protocol error follows some
+    /// frames, this call returns the frames and the next call returns the error.
     pub async fn frames(&mut self, frames: &mut Vec<Frame>) -> Result<(), ReadError> {
-        // Only time spent reading counts against the client.
+        // Only the time that the node spends reading counts against the client's deadline for a frame.
         let mut deadline = None;
         loop {
             if self.broken.is_none() {
@@ -174,8 +173,8 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         }
     }
 
-    /// Reads and discards until the remote side closes. Closing earlier would reset the connection, and
-    /// the last frame written could be lost.
+    /// Reads and discards bytes until the remote side closes. Closing earlier would reset the connection, and the last
+    /// frame written could be lost.
     pub async fn drain(&mut self) {
         while self.read().await.is_ok() {
             self.buffer.clear();
@@ -189,14 +188,14 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             return Ok(());
         };
         self.dropping = begun.len.saturating_sub(self.buffer.len());
-        // A cleared buffer would keep its memory.
+        // Replace the buffer, because clearing would not free the buffer's memory.
         self.buffer = BytesMut::new();
         part.update(0);
         let Begun { kind, call, .. } = begun;
         Err(ReadError::OverBudget { kind, call })
     }
 
-    /// Reads more; within an incomplete frame of a client, only until its deadline.
+    /// Reads more bytes. While a client's frame is incomplete, the read fails at the frame's deadline.
     async fn read_until(&mut self, deadline: &mut Option<Instant>) -> Result<(), ReadError> {
         let between_frames = self.buffer.is_empty() && self.dropping == 0;
         if self.chunks.is_some() || between_frames {
@@ -228,7 +227,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
 
     fn parse(&mut self, frames: &mut Vec<Frame>) -> Result<(), ReadError> {
         let before = self.buffer.len();
-        // Chunks alone complete no frame: until one is complete, all buffered bytes are parsed.
+        // Chunks may yield no frame, so the byte cap applies only once a complete frame was found.
         while (frames.is_empty() || before - self.buffer.len() < BYTES_AT_ONCE_MAX)
             && frames.len() < FRAMES_AT_ONCE_MAX
             && let Parsed::Frame(frame) = Frame::parse(&mut self.buffer, self.limit)?

@@ -5,7 +5,7 @@ use cartwheel::message::client::RequestError;
 use cartwheel::message::frame::{Flags, Frame};
 use cartwheel::message::{Kind, encode};
 
-/// A request frame. Call 0 is a batch, whose items carry ids of their own.
+/// Builds a request frame. Batches use the call id 0, since their items carry their own ids.
 pub fn request_frame(kind: Kind, call: u64, remaining_ms: u32, body: Bytes) -> Frame {
     Frame {
         kind,

@@ -1,8 +1,8 @@
 //! The queue of outgoing frames of one connection.
 //!
-//! Any shard may push a frame; the connection's writer takes all queued frames and writes them with one
-//! call. A frame longer than a chunk is split, and its chunks are interleaved with other frames, so that
-//! a large record doesn't delay small ones. The senders' credits bound the queue.
+//! Any shard may push a frame; the connection's writer takes all queued frames and writes the frames with one system
+//! call. A frame longer than a chunk is split, and its chunks are interleaved with other frames, so that a large record
+//! doesn't delay small records. The senders' credits bound the queue.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize, Ordering};
@@ -22,9 +22,9 @@ pub const CHUNK_KIND: Kind = Kind(0);
 /// Outgoing frames of one connection, and the requests in flight on it.
 #[derive(Debug)]
 pub struct Outbox {
-    /// The most bytes of chunked frames that the remote side reassembles. `None`: frames stay whole.
+    /// The most bytes of chunked frames that the remote side can reassemble at once; `None` if frames are never split.
     joined_max: Option<usize>,
-    /// For clients: the connection's part in the budget for unread replies.
+    /// On a client connection: the connection's usage of the budget for unread replies.
     part: Option<Part>,
     queue: Mutex<Queue>,
     ready: Notify,
@@ -32,7 +32,7 @@ pub struct Outbox {
     request_bytes: AtomicUsize,
     answered: Notify,
     unwritten: AtomicUsize,
-    /// For clients: the epoch of the layout when their last request arrived.
+    /// On a client connection: the epoch of the layout when the client's last request arrived.
     epoch: AtomicU64,
 }
 
@@ -63,7 +63,7 @@ impl Outbox {
         Self::new(Some(MESSAGE_LEN_MAX), None)
     }
 
-    /// The outbox of a client's connection, whose frames stay whole. `unread` is the node-wide budget.
+    /// The outbox of a client's connection, whose frames are never split. `unread` is the node-wide budget.
     pub fn to_client(unread: &Arc<ByteBudget>) -> Self {
         Self::new(None, Some(Part::of(unread)))
     }
@@ -130,8 +130,8 @@ impl Outbox {
             self.unwritten.fetch_add(HEADER_LEN, Ordering::Relaxed);
             chunk(cut.stream, piece, cut.rest.is_empty()).encode(&mut queue.frames);
             if !cut.rest.is_empty() {
-                // Requeue ahead of the frames that have not begun: never interleave more frames than the receiver can
-                // reassemble.
+                // Requeue this frame ahead of the frames whose sending has not begun, so that no more frames are
+                // interleaved than the receiver can reassemble.
                 queue.cut.push_front(cut);
                 let begun = self.begun(&queue);
                 queue.cut.make_contiguous()[..begun].rotate_left(1);
@@ -140,8 +140,8 @@ impl Outbox {
         (!queue.frames.is_empty()).then(|| queue.frames.split().freeze())
     }
 
-    /// The number of chunked frames to interleave: the first ones that the remote side can hold
-    /// together, and at least one. A frame that has begun stays among them until it is sent.
+    /// How many chunked frames to interleave: as many from the front of the queue as the remote side can buffer
+    /// together, and at least one. A partly sent frame stays in this group until its last chunk is sent.
     fn begun(&self, queue: &Queue) -> usize {
         let (mut joined, max) = (0, self.joined_max.unwrap_or(0));
         let fits = |cut: &&Cut| {
@@ -152,7 +152,7 @@ impl Outbox {
         begun.take_while(fits).count().max(queue.cut.len().min(1))
     }
 
-    /// Marks taken bytes as written.
+    /// Records that bytes from `take` were written to the socket.
     pub fn wrote(&self, bytes: usize) {
         self.unwritten.fetch_sub(bytes, Ordering::Relaxed);
         if self.part.as_ref().is_some_and(Part::is_counted) {
@@ -161,7 +161,7 @@ impl Outbox {
         self.answered.notify_one();
     }
 
-    /// Updates the budget. It takes the lock, so that the last update is the newest.
+    /// Updates the budget for unread replies. The caller must hold the queue's lock, so that updates stay in order.
     fn recount(&self, _: &MutexGuard<'_, Queue>) {
         if let Some(part) = &self.part {
             part.update(self.unwritten());

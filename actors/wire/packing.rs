@@ -2,11 +2,11 @@
 
 use cartwheel::limits::{REPLICA_BATCH_ITEMS_MAX, REPLICA_BATCH_LEN_MAX};
 
-/// Overhead of an item in a batch: ids, lengths, markers.
+/// The overhead of an item in a batch, in bytes: ids, lengths and MessagePack markers.
 const ITEM_OVERHEAD: usize = 48;
 
-/// Splits items into batches of bounded count and length, in order. An item longer than a batch gets one
-/// of its own.
+/// Splits items into batches of bounded count and length, in order. An item over the length limit gets a batch of its
+/// own.
 pub fn packed<T>(items: Vec<T>, len: impl Fn(&T) -> usize) -> Vec<Vec<T>> {
     let all: usize = items.iter().map(|item| len(item) + ITEM_OVERHEAD).sum();
     if (1..=REPLICA_BATCH_ITEMS_MAX).contains(&items.len()) && all <= REPLICA_BATCH_LEN_MAX {

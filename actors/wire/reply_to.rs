@@ -43,13 +43,13 @@ enum Destination {
     },
     Local {
         sender: oneshot::Sender<Result<ClientReply, RequestError>>,
-        /// Released with the reply, even if the sender has stopped waiting.
+        /// The request's credit, which is released with the reply even if the sender has stopped waiting.
         credit: OwnedSemaphorePermit,
     },
 }
 
 impl ReplyTo {
-    /// Replies to a request on a client's connection, which holds `bytes` of its credits.
+    /// A handle that replies on a client's connection. The request holds `bytes` of the connection's credits.
     pub fn client(node: NodeId, outbox: Arc<Outbox>, kind: Kind, call: u64, bytes: usize) -> Self {
         let target = Some(Destination::Client {
             outbox,
@@ -60,13 +60,13 @@ impl ReplyTo {
         Self { node, target }
     }
 
-    /// Replies to one item of a client's batch.
+    /// A handle that replies to one item of a client's batch.
     pub fn batch_slot(node: NodeId, batch: Arc<BatchReply>, slot: usize) -> Self {
         let target = Some(Destination::BatchSlot { batch, slot });
         Self { node, target }
     }
 
-    /// Replies to a request that another node has forwarded.
+    /// A handle that replies to a request that another node has forwarded.
     pub fn peer(node: NodeId, outbox: Arc<Outbox>, kind: Kind, operation: OperationId) -> Self {
         let target = Some(Destination::Peer {
             outbox,
@@ -76,7 +76,7 @@ impl ReplyTo {
         Self { node, target }
     }
 
-    /// Replies to an extension or an actor of this node.
+    /// A handle that replies to an extension or an actor of this node.
     pub fn local(
         node: NodeId,
         sender: oneshot::Sender<Result<ClientReply, RequestError>>,
@@ -102,7 +102,7 @@ impl ReplyTo {
         }
     }
 
-    /// Sends the reply; one to another node joins the batch of the burst.
+    /// Sends the reply. A reply to another node is added to the current burst's batch for that node.
     pub fn reply_in(
         mut self,
         burst: &mut ForwardedReplies,
@@ -141,13 +141,13 @@ impl Destination {
                 bytes,
             } => {
                 let outcome = unless_full(&outbox, kind, encoded(outcome));
-                // A closed connection gets no reply, but its credits are counted all the same.
+                // A closed connection gets no reply, but the request's credits are still released.
                 let _ = outbox.push(&reply_frame(kind, call, outcome).in_epoch(outbox.epoch()));
                 outbox.request_answered(bytes);
             }
             Self::BatchSlot { batch, slot } => batch.fill(slot, encoded(outcome)),
             Self::Local { sender, credit } => {
-                // Before the reply: the sender may send its next request at once.
+                // Release the credit before replying, because the sender may send its next request at once.
                 drop(credit);
                 // The sender may have stopped waiting.
                 let _ = sender.send(outcome);
@@ -168,9 +168,9 @@ fn encoded(outcome: Result<ClientReply, RequestError>) -> Result<Bytes, RequestE
     outcome.map(ClientReply::into_bytes)
 }
 
-/// Replaces a large reply by `Overloaded` while the receiver, client or node, has too many unread bytes.
-/// An acknowledged write is never replaced, however long its reply: `Overloaded` says that nothing
-/// was started.
+/// Replaces a large reply by `Overloaded` while the receiver, client or node, has too many unread bytes. An
+/// acknowledged write is never replaced, however long its reply, because `Overloaded` tells the client that the request
+/// was not started.
 fn unless_full(
     outbox: &Outbox,
     kind: Kind,

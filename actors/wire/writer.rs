@@ -6,8 +6,8 @@ use tokio::io::{AsyncWrite, AsyncWriteExt};
 
 use super::outbox::Outbox;
 
-/// The longest time without progress while bytes are queued. It equals the longest request deadline: a
-/// client that has not read for that long waits for no reply, and its queue holds memory.
+/// How long a write to the socket may stall while bytes are queued. The time equals the longest request timeout: a
+/// client that has not read for that long is no longer waiting for a reply, and its queue only wastes memory.
 const STALLED_AFTER: Duration = Duration::from_secs(60);
 
 /// Writes an outbox to its connection until the outbox is closed, or the connection breaks or stalls.

@@ -44,8 +44,8 @@ impl Nodes {
 }
 
 impl NodesStatus {
-    /// CPU time of all nodes since an earlier status. None if a node did not reply or was restarted in
-    /// between, since the sum would be incomplete.
+    /// CPU time of all nodes since an earlier status. None if a node did not reply or was restarted in between, because
+    /// the sum would be incomplete.
     pub fn cpu_us_since(&self, earlier: &Self) -> Option<u64> {
         let pairs = self.answers.iter().zip(&earlier.answers);
         let spent = pairs.map(|(after, before)| {
@@ -56,7 +56,7 @@ impl NodesStatus {
         spent.sum()
     }
 
-    /// The file systems of the data directories, each once.
+    /// The distinct file systems of the nodes' data directories.
     pub fn file_systems(&self) -> Vec<String> {
         let answers = self.answers.iter().flatten();
         let mut file_systems: Vec<String> =

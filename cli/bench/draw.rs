@@ -13,8 +13,8 @@ pub struct Draw {
 }
 
 impl Draw {
-    /// Draws from `count` numbers, at least one: uniformly, or with a theta the number k with a weight
-    /// of 1 / (k + 1)^theta.
+    /// Creates a source of `count` numbers (at least one). The distribution is uniform without a theta; with a theta,
+    /// the number k has the weight 1 / (k + 1)^theta.
     #[expect(clippy::cast_precision_loss, reason = "far fewer keys than 2^52")]
     pub fn new(count: u64, theta: Option<f64>) -> Self {
         let count = count.max(1);

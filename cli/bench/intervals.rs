@@ -17,11 +17,11 @@ use crate::failure::Failure;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// The maximum of each interval in the log is in milliseconds, as most readers expect.
+/// The log gives each interval's maximum latency in milliseconds, as most HdrHistogram tools expect.
 const NANOS_PER_MS: f64 = 1_000_000.0;
 
 pub struct Intervals {
-    /// Unbuffered, so that an interrupted run keeps its intervals.
+    /// The histogram log. Writes are unbuffered, so that an interrupted run keeps its intervals.
     log: Option<File>,
     /// Whether each interval is also printed.
     prints: bool,
@@ -40,7 +40,7 @@ impl Intervals {
         Ok(Self { log, prints })
     }
 
-    /// Reports each second until the end of the run.
+    /// Reports the latencies once a second until the end of the run.
     pub async fn report(self, schedule: &Schedule, recorder: &RefCell<Recorder>) -> io::Result<()> {
         let mut log: Box<dyn Write> = match self.log {
             Some(file) => Box::new(file),
@@ -71,7 +71,7 @@ impl Intervals {
     }
 }
 
-/// One second of the run, and the errors since its start.
+/// Formats the latencies of one second, and the number of errors since the start of the run.
 fn line(until: Duration, length: Duration, latencies: &Latencies, errors: u64) -> String {
     #[expect(clippy::cast_precision_loss, reason = "a count far below 2^52")]
     let rate = latencies.count() as f64 / length.as_secs_f64();

@@ -1,4 +1,4 @@
-//! Keys of a run: each worker writes its own share and reads all keys.
+//! Keys of a benchmark run: each worker writes only its own share of the keys, but reads any key.
 //!
 //! Each key has one writer, which passes the context of its last write, so the benchmark measures overwrites and not
 //! growing siblings. Key names begin with the run's number, so a run reads no values of an earlier run unless `--names`
@@ -29,12 +29,12 @@ pub struct OwnKeys {
     /// Number of keys inserted by this run.
     added: u64,
     draw: Draw,
-    /// Whether writes pick random keys instead of going round-robin.
+    /// Whether writes pick random keys instead of cycling through the keys in order.
     is_skewed: bool,
 }
 
 impl KeySpace {
-    /// At least one key, whose names begin with the prefix. With a theta, keys with low numbers are used more often.
+    /// Creates `count` keys (at least one) with this prefix. With a theta, low-numbered keys are used more often.
     pub fn new(prefix: String, count: u64, theta: Option<f64>) -> Self {
         let count = count.max(1);
         Self {
@@ -58,7 +58,7 @@ impl KeySpace {
         }
     }
 
-    /// The random source of a worker. Runs with the same names must read different keys, or they would hit the cache.
+    /// A worker's random source. It differs per run, or a run that reuses keys would read only cached keys.
     pub fn random(&self, worker: u64) -> SmallRng {
         SmallRng::seed_from_u64(u64::from(self.run) << 32 ^ worker)
     }
@@ -67,7 +67,7 @@ impl KeySpace {
         self.draw.next(random)
     }
 
-    /// The share of one worker. There are at most as many workers as keys.
+    /// The keys that one worker writes. There must not be more workers than keys.
     pub fn share(&self, worker: u64, workers: u64) -> OwnKeys {
         let count = (self.count - worker).div_ceil(workers);
         OwnKeys {
@@ -92,7 +92,7 @@ impl OwnKeys {
         self.count
     }
 
-    /// The next key, round-robin: its index in the share and its number among all keys.
+    /// Returns the next key in round-robin order, as its index in this worker's share and its number among all keys.
     pub fn next(&mut self) -> (usize, u64) {
         let place = self.next;
         self.next = (self.next + 1) % self.count;
@@ -112,12 +112,12 @@ impl OwnKeys {
         self.at(self.count + self.added - 1).1
     }
 
-    /// The number of the next key to insert, which is above all others.
+    /// The number of the next key to insert, which is higher than all existing key numbers of this worker.
     pub fn fresh(&self) -> u64 {
         self.at(self.count + self.added).1
     }
 
-    /// Adds the [`fresh`](Self::fresh) key, after it was written.
+    /// Adds the [`fresh`](Self::fresh) key to this worker's keys, after the key was written.
     pub fn add(&mut self) {
         self.added += 1;
     }

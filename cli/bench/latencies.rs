@@ -31,7 +31,7 @@ impl Latencies {
     }
 
     pub fn add(&mut self, other: &Self) {
-        // Fails only for histograms with different bounds.
+        // Adding fails only if the two histograms have different bounds.
         let _ = self.nanos.add(&other.nanos);
     }
 
@@ -41,7 +41,7 @@ impl Latencies {
 
     /// The latency percentile, in milliseconds; `percent` has at most two decimals.
     pub fn percentile_ms(&self, percent: f64) -> f64 {
-        // 99.9 / 100 is a little more than 0.999, which rounds up to the next rank.
+        // In floating point, 99.9 / 100 is slightly more than 0.999 and would select the next rank.
         let quantile = (percent * 100.0).round() / 10_000.0;
         to_ms(self.nanos.value_at_quantile(quantile))
     }

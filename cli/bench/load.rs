@@ -1,4 +1,4 @@
-//! Load phase: all keys exist before the measurement.
+//! Load phase of a benchmark: writes all keys before the measurement starts.
 
 use cartwheel_client::{Bucket, Context, Error};
 use futures::stream::{self, StreamExt, TryStreamExt};
@@ -6,15 +6,15 @@ use futures::stream::{self, StreamExt, TryStreamExt};
 use super::keys::{KeySpace, OwnKeys};
 use super::workload::Workload;
 
-/// Writes a worker's share of the keys, or reads the keys of an earlier run. Returns their contexts in key order, or no
-/// contexts if the workload overwrites nothing.
+/// Writes a worker's share of the keys, or reads the keys of an earlier run. Returns the keys' contexts in key order,
+/// or no contexts if the workload overwrites nothing.
 pub async fn load(
     bucket: &Bucket,
     space: &KeySpace,
     mut own: OwnKeys,
     workload: &Workload,
 ) -> Result<Vec<Context>, Error> {
-    // The last key is loaded last: if it exists, all keys do.
+    // The last key is loaded last, so if the last key exists, all keys exist.
     let is_loaded = match workload.names {
         None => false,
         Some(_) => !bucket.get(space.name(own.last())).await?.is_absent(),

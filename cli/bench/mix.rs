@@ -1,4 +1,4 @@
-//! Mixes of operations: the plain ones, and those of YCSB.
+//! Operation mixes of a benchmark: put, get, mixed, and the YCSB workloads.
 
 use clap::ValueEnum;
 use rand::RngExt;
@@ -54,16 +54,15 @@ pub enum Operation {
 #[derive(Clone, Copy, Debug)]
 pub struct Mix {
     pub name: &'static str,
-    /// Percentages, 100 in all.
+    /// The percentage of each operation; the percentages add up to 100.
     shares: &'static [(Operation, u32)],
     /// Whether reads prefer the keys that were written last.
     pub reads_latest: bool,
-    /// The skew of the keys, unless another is given.
+    /// The default key skew of this mix.
     pub theta: Option<f64>,
 }
 
 impl Operation {
-    /// The name in reports.
     pub fn name(self) -> &'static str {
         match self {
             Get => "get",

@@ -5,7 +5,7 @@
 //!   schedule (closed loop, or a rate) ─► workers = connections × depth ─► recorder ─► report
 //! ```
 //!
-//! The client runs on one thread. It takes CPU time from nodes on the same machine, so that time is reported.
+//! The benchmark client runs on one thread. Its CPU time is reported, since it competes with nodes on the same machine.
 
 mod cluster_time;
 mod draw;

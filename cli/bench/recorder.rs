@@ -34,7 +34,7 @@ impl Recorder {
         std::mem::take(&mut self.interval)
     }
 
-    /// For an open loop: counts operations that became due but never started as errors.
+    /// In an open loop, counts each operation that was due but never started as an error.
     pub fn with_due(mut self, due: Option<u64>) -> Self {
         let ended = self.all().count() + self.errors();
         let never = due.unwrap_or(ended).saturating_sub(ended);

@@ -40,12 +40,12 @@ pub struct Report {
     pub p999_ms: f64,
     pub p9999_ms: f64,
     pub max_ms: f64,
-    /// The parts of a mixed workload.
+    /// The latencies of each kind of operation in a mixed workload.
     pub by_operation: BTreeMap<&'static str, OperationReport>,
     pub errors: u64,
     pub errors_by_kind: BTreeMap<String, u64>,
     pub client_cpu_us_per_op: f64,
-    /// None if a node stopped or was restarted during the run.
+    /// CPU time of all nodes per operation; `None` if a node stopped or was restarted during the run.
     pub server_cpu_us_per_op: Option<f64>,
     pub durability: &'static str,
     pub file_system: String,

@@ -24,7 +24,7 @@ use crate::policy::{default_policy, policy};
 use crate::process_time;
 use crate::usage_error::UsageError;
 
-/// Default bucket of the benchmark, separate from those with real data.
+/// Default bucket of the benchmark, separate from the buckets with real data.
 pub const OWN_BUCKET: &str = "cartwheel-bench";
 
 pub async fn run(
@@ -70,7 +70,7 @@ pub async fn run(
     ))
 }
 
-/// The policy of the bucket. The default bucket is created if it is missing.
+/// Returns the policy of the benchmark's bucket, and creates the default benchmark bucket if it is missing.
 async fn bucket(client: &Client, workload: &Workload) -> Result<Policy, Failure> {
     match policy(client, &workload.bucket).await {
         Err(error) if workload.bucket == OWN_BUCKET && is_unknown(&error) => {
@@ -115,7 +115,7 @@ async fn workers(
     Ok(workers.collect())
 }
 
-/// Connects to one endpoint, round-robin; the others are for failover. A direct client connects to all nodes.
+/// Picks one endpoint round-robin, and keeps the others for failover. A `direct` client connects to all nodes.
 async fn connection(target: &Target, number: u32, direct: bool) -> Result<Client, Failure> {
     let mut endpoints = target.endpoints.clone();
     let count = endpoints.len().max(1);
@@ -158,11 +158,11 @@ async fn measure(
         .into_iter()
         .map(|worker| worker.work(workload, &schedule, &recorder));
     let reports = intervals.report(&schedule, &recorder);
-    // With tokio's budget per task, some of thousands of workers would wait for seconds.
+    // Opt out of tokio's cooperative budget: with thousands of workers in one task, some would wait for seconds.
     let (_, reported) = tokio::task::unconstrained(join(join_all(loops), reports)).await;
     reported?;
     let elapsed = schedule.elapsed();
-    // If the pacer panicked, it released no more operations, so there are none that never started.
+    // If the pacer thread panicked, it stopped releasing operations, so none are counted as due but not started.
     let due = pacer.and_then(|pacer| pacer.join().ok());
     Ok((recorder.into_inner().with_due(due), elapsed))
 }

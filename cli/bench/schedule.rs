@@ -1,9 +1,8 @@
 //! Start times of operations.
 //!
-//! Closed loop: each worker starts its next operation when the last one has ended, so that a slow
-//! store gets fewer requests. Open loop: operation i is due at i / rate, whether or not the store
-//! keeps up, and its latency counts from there: it includes the wait for slow operations before it,
-//! as a user would see it.
+//! Closed loop: each worker starts its next operation when its previous operation has ended, so that a slow store gets
+//! fewer requests. Open loop: operation i is due at i / rate, whether or not the store keeps up, and its latency counts
+//! from that due time. The latency therefore includes the wait for earlier slow operations, as a user's latency would.
 
 use std::io;
 use std::sync::Arc;
@@ -13,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::Semaphore;
 
-/// Minimum interval between releases of due operations: with a shorter one, wakeups would cost more than the
+/// Minimum interval between releases of due operations: with a shorter interval, wakeups would cost more than the
 /// operations. On average an operation starts half an interval late.
 const PACE: Duration = Duration::from_micros(100);
 
@@ -23,7 +22,7 @@ pub struct Schedule {
     rate: Option<Arc<Rate>>,
 }
 
-/// State of an open loop: the number of the next operation, and a permit for each due one.
+/// State of an open loop: the number of the next operation, and a permit for each operation that is due.
 struct Rate {
     per_second: f64,
     next: AtomicU64,
@@ -64,8 +63,8 @@ impl Schedule {
         (Instant::now() < self.end).then_some(meant)
     }
 
-    /// Starts the thread that releases due operations until the end of the run, since timers of the
-    /// runtime are only precise to a millisecond. It returns the number of due operations.
+    /// Starts the thread that releases due operations until the end of the run, since timers of the runtime are only
+    /// precise to a millisecond. The thread returns the number of due operations.
     pub fn pace(&self) -> io::Result<Option<JoinHandle<u64>>> {
         let Some(rate) = self.rate.clone() else {
             return Ok(None);

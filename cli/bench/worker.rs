@@ -1,4 +1,4 @@
-//! Worker of a benchmark: one operation at a time, whose result it records.
+//! Worker of a benchmark: runs one operation at a time and records each result.
 
 use std::cell::RefCell;
 use std::fmt::Debug;
@@ -15,7 +15,7 @@ use super::recorder::Recorder;
 use super::schedule::Schedule;
 use super::workload::Workload;
 
-/// The longest scan, as in YCSB.
+/// The maximum number of keys in a scan, as in YCSB.
 const SCAN_KEYS_MAX: u32 = 100;
 
 pub struct Worker {
@@ -30,7 +30,7 @@ pub struct Worker {
 }
 
 impl Worker {
-    /// A worker that writes its own share of the keys and reads all.
+    /// Creates a worker that writes only its own share of the keys, but reads any key.
     pub fn new(bucket: Bucket, space: KeySpace, own: OwnKeys) -> Self {
         Self {
             bucket,
@@ -82,8 +82,8 @@ impl Worker {
         let context = self.write(number, context, workload).await?;
         match self.contexts.get_mut(place) {
             Some(kept) => *kept = context,
-            // Without skew keys are written in order, so a missing context is the next one; with skew
-            // all keys were loaded.
+            // Without skew, keys are written in order, so this context belongs at the end of the list. With skew, all
+            // keys were loaded and already have a context.
             None => self.contexts.push(context),
         }
         Ok(())
@@ -132,7 +132,7 @@ impl Worker {
     }
 }
 
-/// Fails unless the object has a value of this run's length.
+/// Fails unless the object has a value of the size that this run writes.
 fn check(read: Result<Object, Error>, workload: &Workload) -> Result<Object, String> {
     let object = read.map_err(|error| kind_of(&error))?;
     match object.values.first() {
@@ -142,7 +142,7 @@ fn check(read: Result<Object, Error>, workload: &Workload) -> Result<Object, Str
     }
 }
 
-/// The name of an error: of the request error if a node refused the request.
+/// The name under which an error is counted; if a node refused the request, the name of the refusal.
 fn kind_of(error: &Error) -> String {
     match error.refusal() {
         Some(refusal) => name_of(refusal),

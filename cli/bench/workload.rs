@@ -14,7 +14,7 @@ const LOAD_PUTS_MAX: usize = 512;
 /// Maximum size of the values in flight while the keys are loaded.
 const LOAD_BYTES_MAX: usize = 32 * 1024 * 1024;
 
-/// Parameters of a run, without the cluster.
+/// Parameters of a benchmark run, other than the cluster's endpoints.
 pub struct Workload {
     pub mix: Mix,
     pub bucket: String,
@@ -34,7 +34,7 @@ pub struct Workload {
     pub values: Values,
 }
 
-/// Values that don't compress: slices of one random block.
+/// Incompressible values, cut from one block of random bytes.
 #[derive(Clone)]
 pub struct Values {
     block: Bytes,
@@ -42,7 +42,7 @@ pub struct Values {
 }
 
 impl Workload {
-    /// Whether all keys must exist before the run: for reads, for skewed writes, and if keys may be reused.
+    /// Whether all keys must be written before the run, as needed for reads, skewed writes and reusable keys.
     pub fn loads_first(&self) -> bool {
         let reads = [Operation::Get, Operation::Modify, Operation::Scan];
         self.mix.has(&reads) || self.zipf.is_some() || self.names.is_some()
@@ -53,7 +53,7 @@ impl Workload {
         self.mix.has(&[Operation::Put])
     }
 
-    /// The key prefix: `names`, or else one that is unique to this run.
+    /// The key prefix: `names` if given, otherwise a prefix that is unique to this run.
     pub fn prefix(&self) -> String {
         let named = self.names.as_ref().map(|name| format!("{name}-"));
         named.unwrap_or_else(|| format!("bench-{:08x}-", rand::random::<u32>()))

@@ -86,7 +86,7 @@ pub struct Bench {
     bucket: String,
 }
 
-/// Parses a skew within the bounds: less is no skew, more leaves only the first key.
+/// Parses a key skew within bounds: a lower skew is nearly uniform, and a higher skew picks almost only the first key.
 fn theta(text: &str) -> Result<f64, String> {
     let theta = text.parse::<f64>().ok();
     let theta = theta.filter(|theta| (THETA_MIN..=THETA_MAX).contains(theta));
@@ -122,7 +122,7 @@ impl Bench {
         if keys >= workers {
             Ok(workload)
         } else {
-            // No two workers write the same key.
+            // Each key has only one writer, so every worker needs at least one key.
             Err(UsageError::FewKeys { keys, workers }.into())
         }
     }

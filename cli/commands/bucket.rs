@@ -144,7 +144,7 @@ async fn create_bucket(client: &Client, wanted: Policy) -> Result<Policy, Failur
     if !matches!(error.refusal(), Some(RequestError::BucketExists { .. })) {
         return Err(error.into());
     }
-    // A bucket that is not active yet is not listed.
+    // A bucket that is not active yet is not listed: return the original error in that case.
     let there = policy(client, &wanted.name).await.map_err(|_| error)?;
     Err(Failure::BucketDiffers {
         differences: differences(&there, &wanted),

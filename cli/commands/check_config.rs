@@ -35,7 +35,7 @@ pub struct CheckConfig {
 struct Report {
     file: String,
     node: u64,
-    /// Unknown until a new node has asked a seed.
+    /// The number of members; unknown until a new node has asked a seed.
     members: Option<usize>,
     client: String,
     bridge: String,

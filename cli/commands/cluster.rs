@@ -79,8 +79,8 @@ enum Action {
     Commit(Commit),
     /// Cancel the running rebalance: the old owners keep the data, and staged changes are dropped
     ///
-    /// It needs half of the old members, and none of the new members. It is refused once the new owners have received
-    /// all data.
+    /// Cancelling needs half of the old members, and none of the new members. Cancelling is refused once the new owners
+    /// have received all data.
     Cancel,
 }
 
@@ -281,10 +281,10 @@ async fn change_each(
     let mut cluster = client.cluster().await?;
     let is_known = |node: &NodeId| cluster.members.iter().any(|member| member.node == *node);
     if let Some(stranger) = nodes.iter().find(|node| !is_known(node)) {
-        // Before any change, so that the command does all or nothing.
+        // Unknown nodes are refused before any change, so that a wrong id changes nothing.
         return Err(UsageError::NoMember { node: *stranger }.into());
     }
-    // Nodes that are up come first: their removal is refused, and then no other node has been removed yet.
+    // Try nodes that are up first: their force-removal is refused, which stops the command before it removes any node.
     let up = cluster.members.iter().filter(|member| member.is_up);
     let up: Vec<NodeId> = up.map(|member| member.node).collect();
     nodes.sort_by_key(|node| !up.contains(node));
@@ -305,7 +305,7 @@ async fn show(
     mut cluster: ClusterDescription,
     format: Option<Format>,
 ) -> Result<(), Failure> {
-    // A change that was staged must not look failed because this request fails.
+    // Ignore a failure of this request, or a successfully staged change would appear to have failed.
     if let Ok(ring) = client.ring().await {
         let asked = survey::ask(target, &cluster, &ring, None).await;
         for member in &mut cluster.members {

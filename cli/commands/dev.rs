@@ -98,7 +98,7 @@ impl Dev {
         connection::block_on(self.cluster(&data, port, format))
     }
 
-    /// The number of nodes that the cluster is or was created with.
+    /// The initial number of nodes of the cluster, whether the cluster is new or already exists.
     fn founding(&self, data: &Path) -> Result<u8, Failure> {
         match self.nodes {
             Some(nodes) => Ok(nodes),
@@ -120,7 +120,7 @@ impl Dev {
         let draft = Plan::new(data, port, draft, &roster.read()?);
         self.check_settings(&draft)?;
         let mut stopping = Stopping::new().map_err(|cause| Failure::Runtime { cause })?;
-        // Held until the last node has stopped.
+        // The lock on the data directory is held until the last node has stopped.
         let (_lock, plan) = tokio::select! {
             biased;
             reason = stopping.reason() => return note_stop(&reason),
@@ -153,14 +153,14 @@ impl Dev {
         Ok(())
     }
 
-    /// Locks the data directory. Conflicts are found before anything is written.
+    /// Locks the data directory, after checking for conflicts with other processes and before writing anything.
     async fn claim(
         &self,
         data: &Path,
         port: u16,
         draft: &Plan,
     ) -> Result<(DataLock, Plan), Failure> {
-        // Check the lock first: its holder may also use the ports, and the lock is the more useful error.
+        // Check the lock before the ports: the lock's holder may use the ports too, and the lock error is clearer.
         DataLock::look(data)?;
         local_cluster::wait_for_orphans(draft).await?;
         local_cluster::probe(draft)?;
@@ -171,7 +171,7 @@ impl Dev {
         Ok((lock, Plan::new(data, port, identity, &running)))
     }
 
-    /// Starts relays between the nodes, if they can be cut off.
+    /// Starts relays between the nodes if `--cuttable` is given.
     async fn relay(&self, data: &Path, plan: Plan) -> Result<(Option<Relays>, Plan), Failure> {
         if !self.cuttable {
             return Ok((None, plan));
@@ -209,7 +209,7 @@ impl Dev {
     }
 }
 
-/// Waits until every node is ready. A node that ends instead is an error.
+/// Waits until every node is ready. Fails if a node exits first.
 async fn all_serve(cluster: ClusterId, nodes: &mut [NodeProcess]) -> Result<(), Failure> {
     let ids = nodes.iter().map(|process| NodeId(process.node.id.into()));
     let started: Vec<NodeId> = ids.collect();
@@ -232,7 +232,7 @@ async fn serves(
         error = process.ended() => Err(error.into()),
         answered = timeout(START_WAIT, answers(cluster, &endpoint)) => match answered {
             Ok(client) => {
-                // A timeout is no error: the node serves anyway, and large stores take longer.
+                // A timeout is not an error: the node serves requests anyway, and a large store needs more time.
                 let _ = timeout(READ_WAIT, reads(&client, started)).await;
                 Ok(())
             }
@@ -255,11 +255,11 @@ async fn answers(cluster: ClusterId, endpoint: &str) -> Client {
     }
 }
 
-/// Waits until a node can serve reads of all its keys, even if it is cut off later. A new node must first contact its
-/// peers.
+/// Waits until a node can serve reads of all its keys, even if the node is cut off later. A new node must first contact
+/// its peers.
 async fn reads(client: &Client, started: &[NodeId]) {
     let may_refuse = |repair: RepairDescription| {
-        // A store stays in the rebuilding state while any member has never been up.
+        // A store stays in the rebuilding state until every member has been up at least once.
         let all_run = repair.peers.iter().all(|of| started.contains(&of.peer));
         repair.missing_slices > 0 || repair.is_rebuilding && all_run
     };

@@ -37,7 +37,7 @@ pub struct Explain {
     options: RequestOptions,
 }
 
-/// The explain events, with dots as text: their origins are too large for JSON numbers.
+/// The explain events, with dots as text, because a dot's origin is too large for JSON numbers.
 #[derive(Serialize)]
 struct Report {
     coordinator: NodeId,

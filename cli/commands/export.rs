@@ -49,7 +49,7 @@ impl Export {
         self.shape().check(&self.path)?;
         let (summary, complete) = connection::block_on(self.export(target))?;
         if self.is_to_stream() {
-            // Standard output holds the export.
+            // The summary goes to standard error, because standard output holds the export.
             output::note(&summary.as_text("exported"))
         } else {
             import_export::tell(&summary, "exported", format)
@@ -66,7 +66,7 @@ impl Export {
     /// Exports the bucket. Returns the summary, and a failure if the listing was incomplete.
     async fn export(&self, target: &Target) -> Result<(Summary, Result<(), Failure>), Failure> {
         let client = target.connect().await?;
-        // Check the bucket first: if it does not exist, no empty directory may be left behind.
+        // Check the bucket first, so that a missing bucket does not leave an empty directory behind.
         let policy = policy(&client, &self.bucket).await?;
         let r = policy.r.without_zones(policy.n);
         let bucket = client.bucket(&self.bucket);
@@ -74,8 +74,8 @@ impl Export {
         let mut progress = Progress::start(self.failures_max, || None);
         let ended = self.export_to(&mut sink, &bucket, &mut progress).await;
         let mut summary = progress.finish();
-        // After a failed listing no file may look complete. An export without results leaves no output, since the next
-        // export needs a new or empty directory.
+        // Finish the output only if the listing succeeded, so that a partial file never looks complete. If all items
+        // failed, leave no output, since the next export needs a new or empty directory.
         if ended.is_ok() && (summary.transferred > 0 || summary.failed == 0) {
             let finished = sink.finish();
             summary.beside = finished.map_err(|cause| self.broken(cause))?;
@@ -99,7 +99,7 @@ impl Export {
         let mut pages = bucket.list().pages();
         while let Some(page) = pages.try_next().await? {
             incomplete.extend(page.incomplete);
-            // A partition may span pages.
+            // A partition that spans several pages is reported once per page.
             incomplete.dedup();
             let placed = self.placed(sink.place(), bucket, page.keys);
             let written = write_page(sink, placed, progress).await;
@@ -139,7 +139,7 @@ impl Export {
     }
 }
 
-/// Reads a key and writes its file or its lines.
+/// Reads a key, and writes its file or prepares its JSON lines.
 async fn placed(place: Place, bucket: &Bucket, key: Bytes) -> Result<Placed, Outcome> {
     let name = output::readable(&key);
     let object = match bucket.get(&key).send().await {

@@ -33,7 +33,7 @@ pub struct Get {
 #[derive(Serialize)]
 struct Report {
     values: Vec<String>,
-    /// One per value.
+    /// The content type of each value.
     content_types: Vec<Option<String>>,
     /// The name-value pairs of each value.
     metadata: Vec<Vec<(String, String)>>,

@@ -39,7 +39,7 @@ impl Health {
     pub fn run(self, target: &Target, format: Option<Format>) -> Result<(), Failure> {
         let health = connection::block_on(Survey::take(target, None))?.health();
         let shown = output::show(format, &report(&health), |_| as_text(&health));
-        // Checked before the output's result: a closed pipe must not turn a bad verdict into success.
+        // Check the verdict before any output error: a closed pipe must not turn a bad verdict into success.
         if health.verdict != Verdict::Healthy {
             return Err(Failure::Shown(FailureKind::Refused));
         }

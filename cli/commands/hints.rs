@@ -106,7 +106,7 @@ fn overflow(node: NodeId, hints: &HintsForOwner) -> Option<String> {
     })
 }
 
-/// The reason why a member shows no hints although it may have some.
+/// A note for a member that lists no hints but may have some.
 fn note(member: &Member) -> Option<String> {
     let Member { node, error, .. } = member;
     if let Some(error) = error {

@@ -103,7 +103,7 @@ impl Import {
             blind: self.blind,
             only_missing: self.only_missing,
         };
-        // First write of the journal: an unwritable path is found before anything is imported.
+        // Write the journal now, so that an unwritable path fails before anything is imported.
         journal.as_mut().map_or(Ok(()), Journal::write)?;
         let outcomes = self.outcomes(&writer, readings);
         let summary = count(outcomes, progress, journal.as_mut()).await?;
@@ -142,7 +142,7 @@ impl Import {
         Journal::open(path, import).map(Some)
     }
 
-    /// Starts the reader, on a blocking thread: finding the position may take long.
+    /// Starts the source's reader on a blocking thread, because seeking to the resume position may take long.
     async fn start(&self, source: Source) -> Result<Receiver<Reading>, Failure> {
         if let (Some(journal), Some(after)) = (&self.resume, &source.after) {
             output::note(&format!("{}: resuming after {after}", journal.display()));
@@ -166,8 +166,8 @@ impl Import {
         }
     }
 
-    /// Outcomes of all items. A journal needs them in source order; without a journal they are unordered, so that a
-    /// slow item delays no other.
+    /// Imports all items and streams their outcomes. With a journal the outcomes are in source order; without a journal
+    /// they are unordered, so that a slow item does not delay other items.
     fn outcomes(
         &self,
         writer: &Writer,
@@ -179,7 +179,7 @@ impl Import {
         });
         let mut turns = Turns::default();
         let outcomes = readings.map(move |Reading { item, position }| {
-            // Taken here, in the order of the source: the futures may run in any order.
+            // Take the key's turn here, in source order, because the futures may run in any order.
             let item = item.map(|item| (turns.take(&item.key), item));
             async move { (written(writer, item).await, position) }
         });
@@ -198,7 +198,7 @@ async fn written(writer: &Writer, item: Result<(Turn, Item), Outcome>) -> Outcom
     }
 }
 
-/// Results of futures, of which `concurrency` run at a time.
+/// Runs up to `concurrency` futures at a time, and streams their results.
 fn finished<W: Future>(
     work: impl Stream<Item = W>,
     concurrency: usize,

@@ -83,7 +83,7 @@ impl List {
 impl Listing {
     fn add(&mut self, page: Page, format: Option<Format>) -> Result<(), Failure> {
         self.incomplete.extend(page.incomplete);
-        // A partition that spans pages is reported by each of them.
+        // A partition that spans several pages is reported once per page.
         self.incomplete.dedup();
         if format == Some(Format::Json) {
             self.keys.extend(page.keys);

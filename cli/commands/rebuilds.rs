@@ -1,4 +1,4 @@
-//! Finds the rebuild that caused a refused read. A coordinator only counts failed owners, so the members are asked.
+//! Finds the rebuilding nodes that caused a refused read. The error names no nodes, so all members are asked.
 
 use cartwheel::health::Cause;
 use cartwheel::message::client::RequestError;
@@ -9,7 +9,7 @@ use crate::connection;
 use crate::failure::Failure;
 use crate::survey::Survey;
 
-/// Adds the rebuilding nodes to a failure that a rebuild can explain.
+/// Adds the names of the rebuilding nodes to a failure that a rebuild may have caused.
 pub fn named(target: &Target, failure: Failure) -> Failure {
     if !lacks_owners(&failure) {
         return failure;

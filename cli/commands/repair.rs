@@ -80,7 +80,7 @@ impl Repair {
                 .filter(|(between, _)| told.insert(*between));
             news.for_each(|(_, obstacle)| output::note(&format!("waiting: {obstacle}")));
             tokio::time::sleep(POLL).await;
-            // Measured before the request, so that the ages in the replies are from a later time.
+            // Measure before the request, so that the ages in the replies refer to a later time than `waited`.
             waited = began.elapsed();
             report = connection::patiently(async || Report::ask(target, Change::Status, n).await)
                 .await?;

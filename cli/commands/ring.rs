@@ -24,7 +24,7 @@ pub struct Ring {
     key: Option<OsString>,
 }
 
-/// Partition and owners of a key; the hash in hex, since it is too large for JSON numbers.
+/// Partition and owners of a key; the hash is in hex, since it is too large for JSON numbers.
 #[derive(Serialize)]
 struct Place {
     hash: String,
@@ -120,7 +120,7 @@ struct Shares {
 }
 
 impl Shares {
-    /// The first n nodes of a preference list are owners, and the others fallbacks.
+    /// The first n nodes of a preference list are owners, and the other nodes are fallbacks.
     fn of(owners: &[Vec<NodeId>], n: u8) -> Self {
         let mut shares = Self {
             owned: BTreeMap::new(),

@@ -110,7 +110,7 @@ impl Salvage {
         })
     }
 
-    /// A damaged block loses only the rest of its partition.
+    /// Salvages one partition. After a damaged block, only the rest of this partition is skipped.
     async fn offer_partition(
         &self,
         (store, buckets): (&LostStore<'_>, &[Bucket]),
@@ -170,7 +170,7 @@ impl Salvage {
     }
 }
 
-/// Refuses a node that is still a member: it would hand off its values on its return, duplicating them.
+/// Refuses a node that is still a member: on its return the node would hand off the salvaged values a second time.
 async fn check_lost(client: &Client, config: &Config) -> Result<(), Failure> {
     let (node, members) = (config.node.id, client.cluster().await?.members);
     if members

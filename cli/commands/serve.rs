@@ -95,7 +95,7 @@ impl Serve {
         }
         let system = actix_rt::System::new();
         let served = system.block_on(self.serve(config, memory, extensions, &store, format));
-        // This ends the actors on this thread, which hold the store.
+        // Dropping the system ends this thread's actors, which hold references to the store.
         drop(system);
         store.close();
         if let Err(Failure::Serve(ServeError::GaveUp { cause, .. })) = &served
@@ -150,13 +150,13 @@ impl Serve {
         let options = options(config, memory, extensions, store, bootstrap, &stopping);
         let shards = Arc::clone(&options.runtime.shards);
         let reason = until_stopped(options, &mut stopping, format).await;
-        // Also after a failed start: running shards hold the store, which is closed next.
+        // Stop the shards even after a failed start: they hold references to the store, which is closed next.
         shards.stop();
         ended(id.to_string(), reason?)
     }
 }
 
-/// Starts the node, announces it and waits for a stop reason, which may come before the node is ready.
+/// Starts the node, prints when it is ready, and waits for a reason to stop, which may arrive during startup.
 async fn until_stopped(
     options: NodeOptions,
     stopping: &mut Stopping,

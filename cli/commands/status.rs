@@ -38,13 +38,13 @@ struct Member {
     client: String,
     zone: String,
     requests_per_second: Option<u64>,
-    /// None if it did not reply.
+    /// `None` if the member did not reply.
     status: Option<NodeStatus>,
     /// Reason why there is no status.
     error: Option<String>,
 }
 
-/// Status that a node reports; the store id in hex, since it is too large for JSON numbers.
+/// Status that a node reports; the store id is in hex, since it is too large for JSON numbers.
 #[derive(Serialize)]
 struct NodeStatus {
     store: String,
@@ -110,7 +110,7 @@ impl From<StatusDescription> for NodeStatus {
     }
 }
 
-/// A shard that is silent this long is blocked: shards report every few milliseconds.
+/// A shard that has not reported for this long counts as blocked: shards normally report every few milliseconds.
 const SILENT_MS: u64 = 1000;
 
 const HEADINGS: [&str; 8] = [
@@ -177,7 +177,7 @@ fn cells(member: &Member) -> [String; HEADINGS.len()] {
     ]
 }
 
-/// The offsets of all clocks from their median; positive means ahead.
+/// The offset of each node's clock from the median clock; positive means ahead.
 fn clock_line(members: &[Member]) -> Option<String> {
     let offsets = members.iter().filter_map(|member| {
         let clock = member.status.as_ref()?.clock?;

@@ -12,8 +12,8 @@ use super::new_file::NewFile;
 use super::sink_error::NoPlace;
 use super::tree::{UNFINISHED, path_of};
 
-/// The tree of a running export. Many threads may write files: most of the time is spent waiting for
-/// the disk, which handles many writes at once.
+/// The directory tree that an export is writing. Many threads may write files at once, since they mostly wait for the
+/// disk, and the disk handles concurrent writes well.
 pub struct FileTree {
     root: PathBuf,
     is_new: bool,
@@ -21,7 +21,7 @@ pub struct FileTree {
     is_kept: AtomicBool,
     /// Number of files started, for unique temporary names.
     begun: AtomicU64,
-    /// Held while a file gets its name: the file system may treat two keys as the same name.
+    /// Held while a file is renamed to its final name: the file system may treat two keys as the same name.
     naming: Mutex<()>,
 }
 
@@ -46,7 +46,7 @@ impl FileTree {
         })
     }
 
-    /// Writes the file of a key. Returns false if the key can't be a file.
+    /// Writes the file of a key. Returns false if the key can't be used as a file path.
     pub fn write(&self, key: &[u8], value: &[u8]) -> io::Result<bool> {
         let Some(path) = path_of(&self.root, key) else {
             return Ok(false);
@@ -71,7 +71,7 @@ impl FileTree {
         file.give_name(path)
     }
 
-    /// Keeps the tree, even if it is empty.
+    /// Marks the export as finished, so that the directory is kept even if it is empty.
     pub fn finish(&self) -> io::Result<()> {
         self.is_kept.store(true, Ordering::Relaxed);
         File::open(&self.root)?.sync_all()
@@ -92,7 +92,7 @@ fn is_no_name(cause: &io::Error) -> bool {
 
 impl Drop for FileTree {
     fn drop(&mut self) {
-        // Errors are ignored: an import skips this directory.
+        // A failed removal is harmless: an import skips the directory of unfinished files.
         let _ = fs::remove_dir_all(self.root.join(UNFINISHED));
         if self.is_new && !self.is_kept.load(Ordering::Relaxed) {
             remove_empty_folders(&self.root);

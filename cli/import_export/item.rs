@@ -8,7 +8,7 @@ use super::json_lines::Entry;
 /// A key with its values: one, or several siblings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Item {
-    /// The name in messages.
+    /// The name of the item in messages to the user.
     pub name: String,
     pub key: Bytes,
     pub values: Vec<ItemValue>,

@@ -6,8 +6,8 @@
 //!                                          the journal ends here: failed items are retried
 //! ```
 //!
-//! Everything up to the position was acknowledged or skipped. Items after it are read again, and
-//! written if they differ.
+//! Every item up to the journal's position was acknowledged or skipped. A resumed import reads the later items again,
+//! and writes each item that differs from the bucket's value.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -22,7 +22,7 @@ use crate::files;
 /// Interval between writes of the file. An interrupted import repeats at most this much work.
 const PERIOD: Duration = Duration::from_secs(1);
 
-/// Identity of an import: the journal of another import would skip items that were never imported.
+/// Identity of an import. Resuming from another import's journal would skip items that were never imported.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ImportId {
@@ -57,7 +57,7 @@ pub struct Journal {
     path: PathBuf,
     content: Content,
     written: Option<Instant>,
-    /// Set by the first failure: the position no longer advances.
+    /// Whether an item has failed; after a failure the position no longer advances.
     held: bool,
 }
 
@@ -91,7 +91,7 @@ impl Journal {
         })
     }
 
-    /// The position up to which everything is done.
+    /// The source position up to which all items were imported or skipped.
     pub fn position(&self) -> Option<&Position> {
         self.content.done.as_ref()
     }
@@ -117,7 +117,7 @@ impl Journal {
         Ok(())
     }
 
-    /// Replaces a regular file, but writes into a device such as /dev/null, which other programs use.
+    /// Replaces the journal file. A device such as /dev/null is written to instead, since other programs need it.
     fn put(&self, text: &str) -> io::Result<()> {
         let found = std::fs::metadata(&self.path);
         if found.is_ok_and(|found| !found.is_file()) {
@@ -147,7 +147,7 @@ impl Content {
 }
 
 impl ImportId {
-    /// The first part that differs: its name and both values.
+    /// The name and both values of the first field in which two import ids differ.
     fn difference(&self, other: &Self) -> Option<(&'static str, String, String)> {
         let (own, others) = (self.parts(), other.parts());
         let mut pairs = own.into_iter().zip(others);

@@ -5,7 +5,7 @@
 //!   {"key_base64":"/w==","value_base64":"AAEC","content_type":"image/png","metadata":[["by","ann"]]}
 //! ```
 //!
-//! A key with siblings has consecutive lines, one per sibling. In the file next to a tree, a line
+//! A key with siblings has consecutive lines, one per sibling. In the `DIR.rest.jsonl` file of a tree export, a line
 //! without a value holds the attributes of a file.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -13,8 +13,8 @@ use cartwheel::limits::VALUE_LEN_CEILING;
 use cartwheel::version::Attributes;
 use serde::{Deserialize, Serialize};
 
-/// Longest accepted line: the longest value as text, in which a control byte takes six bytes, plus one
-/// mebibyte for the rest.
+/// Maximum line length: the longest value with every byte escaped as six characters, plus 1 MiB for the key and the
+/// attributes.
 pub const LINE_LEN_MAX: usize = 6 * VALUE_LEN_CEILING as usize + 1024 * 1024;
 
 /// Help text on the format of a line.
@@ -32,7 +32,7 @@ pub struct Entry {
     pub attributes: Attributes,
 }
 
-/// The attributes of a value that is a file of a tree.
+/// The content type and metadata of a value that is stored as a file in a directory tree.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FileNote {
     pub key: Vec<u8>,
@@ -99,7 +99,7 @@ impl Entry {
 }
 
 impl FileNote {
-    /// Parses a line without a value; none for any other line.
+    /// Parses a line that has no value; returns `None` for any other line.
     pub fn from_line(line: &[u8]) -> Option<Self> {
         let line = Line::parse(line).ok()?;
         if line.value.is_some() || line.value_base64.is_some() {
@@ -119,7 +119,7 @@ impl FileNote {
 
 impl Line {
     fn parse(line: &[u8]) -> Result<Self, BadLine> {
-        // Serde would also accept an array of the fields' values.
+        // Require a JSON object: serde would also accept an array of the fields' values.
         if line.trim_ascii_start().starts_with(b"{") {
             Ok(serde_json::from_slice(line)?)
         } else {

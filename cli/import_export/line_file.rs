@@ -8,11 +8,11 @@ use super::STANDARD_STREAM;
 use super::new_file::NewFile;
 use super::sink_error::NoPlace;
 
-/// Output of lines. A file gets its name when it is finished.
+/// Output of JSON lines. An output file gets its final name only when the export is finished.
 pub enum LineFile {
     Stream(BufWriter<Stdout>),
     File(PathBuf, BufWriter<NewFile>),
-    /// A file that is created with its first line.
+    /// A file that is not created until the first line is written.
     Later(PathBuf),
     /// Failed output, which may end with a partial line.
     Broken,
@@ -63,7 +63,7 @@ impl LineFile {
         written
     }
 
-    /// Syncs everything, and gives a file its name.
+    /// Syncs the output, and renames an output file to its final name.
     pub fn finish(self) -> io::Result<()> {
         match self {
             Self::Stream(mut out) => out.flush(),

@@ -16,15 +16,15 @@ use crate::output;
 /// The byte order mark that some editors write before UTF-8 text. It is ignored.
 const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
-/// Reader of JSON lines that joins consecutive lines of one key to one item.
+/// Reader of JSON lines that joins consecutive lines of one key into one item.
 pub struct Lines<R> {
     from: R,
     prefix: String,
-    /// Whether the lines are next to a tree: then lines without a value are attributes, not items.
+    /// Whether this is a tree's `DIR.rest.jsonl` file, in which lines without a value are file attributes.
     beside_tree: bool,
     number: u64,
-    /// Digest of all lines so far, each with one newline: the last line of a file may lack its newline,
-    /// and get it later.
+    /// Digest of all lines read so far. Each line is hashed with one newline, because a file's last line may get its
+    /// newline only when more lines are appended.
     digest: Xxh3,
     pending: Option<(Item, Position)>,
 }
@@ -56,13 +56,13 @@ impl<R: BufRead> Lines<R> {
         }
     }
 
-    /// Marks the lines as those next to a tree.
+    /// Marks the input as the `DIR.rest.jsonl` file of a directory tree.
     pub fn beside_tree(mut self) -> Self {
         self.beside_tree = true;
         self
     }
 
-    /// Reads the attributes of the tree's files, by their keys without the prefix.
+    /// Reads the attributes of the tree's files, indexed by key without the import's prefix.
     pub fn attributes(mut self) -> io::Result<BTreeMap<Vec<u8>, Attributes>> {
         let (mut attributes, mut line) = (BTreeMap::new(), Vec::new());
         loop {
@@ -92,7 +92,7 @@ impl<R: BufRead> Lines<R> {
         Ok(self.position() == *position)
     }
 
-    /// Reads all items and sends them.
+    /// Reads all items and sends them to the channel.
     pub fn read(mut self, to: &Sender<Reading>) {
         loop {
             let (whole, problem) = match self.next_line() {
@@ -179,7 +179,7 @@ impl<R: BufRead> Lines<R> {
         match self.from.by_ref().take(limit).read_until(b'\n', line)? {
             0 => Ok(RawLine::End),
             len if len > LINE_LEN_MAX => {
-                // The rest of the line may have any length.
+                // Skip the rest of an overlong line without buffering it, since the line may have any length.
                 if !line.ends_with(b"\n") {
                     self.from.skip_until(b'\n')?;
                 }

@@ -41,7 +41,7 @@ pub use summary::{Named, Outcome, Summary};
 pub use turns::{Turn, Turns};
 pub use writer::Writer;
 
-/// Prints the summary. An output error is only noted: the import or export is already done.
+/// Prints the summary. An output error does not fail the command, since the import or export is already done.
 pub fn tell(summary: &Summary, verb: &str, format: Option<Format>) {
     if let Err(failure) = output::show(format, summary, |summary| summary.as_text(verb)) {
         output::note(&format!("cartwheel: {failure}"));
@@ -51,8 +51,8 @@ pub fn tell(summary: &Summary, verb: &str, format: Option<Format>) {
 /// The path that means standard input or output.
 pub const STANDARD_STREAM: &str = "-";
 
-/// Default number of items in flight: enough to keep three nodes busy, and at most 32 MiB with values
-/// of the default limit.
+/// Default number of items in flight. This keeps three nodes busy, and needs at most 32 MiB with the default limit on
+/// value size.
 pub const CONCURRENCY: u16 = 32;
 
 /// Maximum number of items in flight.
@@ -61,7 +61,7 @@ pub const CONCURRENCY_MAX: i64 = 1024;
 /// Default number of failures that stop an import or export.
 pub const FAILURES_MAX: u64 = 100;
 
-/// Format of items outside of a bucket.
+/// File format of an import or export.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Shape {
@@ -72,7 +72,7 @@ pub enum Shape {
 }
 
 impl Shape {
-    /// The shape that the name of a new path implies.
+    /// The format that the file extension of a new path implies.
     pub fn by_name(path: &Path) -> Self {
         let extension = path.extension().and_then(|extension| extension.to_str());
         match extension {
@@ -82,7 +82,7 @@ impl Shape {
         }
     }
 
-    /// Refuses a tree for a standard stream, which can only hold lines.
+    /// Refuses the tree format for standard input or output, which can only carry JSON lines.
     pub fn check(self, path: &Path) -> Result<(), UsageError> {
         if self == Self::Tree && path.as_os_str() == STANDARD_STREAM {
             Err(UsageError::TreeOfStream)
@@ -91,7 +91,7 @@ impl Shape {
         }
     }
 
-    /// The shape of an existing path.
+    /// The format of an existing file or directory.
     pub fn of_existing(path: &Path) -> Self {
         if path.is_dir() {
             Self::Tree

@@ -1,10 +1,10 @@
-//! New file that gets its final name when it is complete, so that no partial file has that name.
+//! A new file that is renamed to its final name only when complete, so that the name never refers to a partial file.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-/// A file with a temporary name, removed unless it gets its final name.
+/// A file with a temporary name, which is removed on drop unless it was renamed to its final name.
 pub struct NewFile {
     file: File,
     unfinished: Option<PathBuf>,
@@ -19,12 +19,12 @@ impl NewFile {
         })
     }
 
-    /// Syncs the content, which must be on disk before the final name.
+    /// Syncs the content, which must be on disk before the file is renamed.
     pub fn sync(&self) -> io::Result<()> {
         self.file.sync_all()
     }
 
-    /// Renames the file to its final name, unless that exists.
+    /// Renames the file to its final name, unless a file with that name exists.
     pub fn give_name(mut self, name: &Path) -> io::Result<()> {
         match fs::symlink_metadata(name) {
             Ok(_) => return Err(io::ErrorKind::AlreadyExists.into()),
@@ -52,7 +52,7 @@ impl Write for NewFile {
 impl Drop for NewFile {
     fn drop(&mut self) {
         if let Some(unfinished) = &self.unfinished {
-            // The export has already failed, with an error of its own.
+            // Ignore an error here: the export has already failed with another error.
             let _ = fs::remove_file(unfinished);
         }
     }

@@ -10,13 +10,13 @@ use serde::{Deserialize, Serialize};
 use crate::output;
 use crate::tokens::{base64, from_base64};
 
-/// Position up to which a source is done.
+/// Position in a source up to which all items were imported or skipped.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "Written", try_from = "Written")]
 pub enum Position {
-    /// A number of lines, and their digest, which detects changed lines.
+    /// The number of finished lines, and a digest of these lines to detect later changes.
     Lines { count: u64, digest: u128 },
-    /// The file with this path below the root, and all before it.
+    /// The path of the last finished file, relative to the root of the tree.
     Path(PathBuf),
 }
 

@@ -16,7 +16,7 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// Starts counting, up to `failures_max` failures. `count` is only called on a terminal.
+    /// Starts tracking progress, with a limit of `failures_max` failures. `count` is called only for a terminal's bar.
     pub fn start(failures_max: u64, count: impl FnOnce() -> Option<u64>) -> Self {
         let seen = io::stderr().is_terminal();
         let bar = match seen.then(count).flatten() {
@@ -38,7 +38,7 @@ impl Progress {
         }
     }
 
-    /// Counts an item, and notes it if it was skipped or failed. Returns whether to continue.
+    /// Counts an item, and prints a note if it was skipped or failed. Returns whether to continue.
     #[must_use]
     pub fn count(&mut self, outcome: Outcome) -> bool {
         self.bar.inc(1);

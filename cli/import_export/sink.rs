@@ -20,12 +20,12 @@ use super::{Item, Outcome, Shape, tree};
 use crate::failure::Failure;
 use crate::output;
 
-/// Destination of an export. If it is not finished, all but complete files are removed again.
+/// Destination of an export. If the export does not finish, its incomplete files are removed.
 pub struct Sink {
     tree: Option<Arc<FileTree>>,
-    /// All items, or for a tree the data that files can't hold.
+    /// The JSON lines: all items, or in a tree export only the data that files can't hold.
     lines: LineFile,
-    /// The file of a tree's lines, and the number of items in it.
+    /// The `DIR.rest.jsonl` file of a tree export, and the number of items in that file.
     beside: Option<Beside>,
 }
 
@@ -33,7 +33,7 @@ pub struct Sink {
 #[derive(Clone)]
 pub struct Place(Option<Arc<FileTree>>);
 
-/// An item whose file is written, if it has one.
+/// An exported item whose file, if any, is written, but whose JSON lines are not written yet.
 pub struct Placed {
     bytes: u64,
     /// Lines still to be written.
@@ -92,7 +92,7 @@ impl Sink {
         Ok(Outcome::Transferred { bytes })
     }
 
-    /// Syncs everything to disk, and returns the file next to a tree, if there is one.
+    /// Syncs everything to disk, and returns the `DIR.rest.jsonl` file of a tree export, if there is one.
     pub fn finish(self) -> io::Result<Option<Beside>> {
         self.lines.finish()?;
         if let Some(tree) = self.tree {
@@ -103,7 +103,7 @@ impl Sink {
 }
 
 impl Place {
-    /// Writes the file of an item, and returns it with its remaining lines.
+    /// Writes the file of an item, and returns the item with the JSON lines that remain to be written.
     pub async fn put(&self, item: Item) -> io::Result<Placed> {
         let bytes = item.len();
         let lines = match self.0.clone() {
@@ -114,7 +114,7 @@ impl Place {
     }
 }
 
-/// Writes the value of an item into its file, and returns lines for the data that it can't hold.
+/// Writes the value of an item into its file, and returns JSON lines for the data that the file can't hold.
 fn put_file(tree: &FileTree, item: &Item) -> io::Result<Vec<u8>> {
     match &item.values[..] {
         [value] if tree.write(&item.key, &value.bytes)? => {

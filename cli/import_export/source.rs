@@ -22,9 +22,9 @@ const READ_AHEAD: usize = 16;
 /// Item with its position.
 #[derive(Debug)]
 pub struct Reading {
-    /// The item, or the outcome of one that can't be read.
+    /// The item, or the outcome of an item that can't be read.
     pub item: Result<Item, Outcome>,
-    /// Position of the source once this item and all before it are done.
+    /// The position to resume from once this item and all earlier items are imported.
     pub position: Option<Position>,
 }
 
@@ -32,7 +32,7 @@ pub struct Reading {
 #[derive(Debug)]
 pub enum StartError {
     Io(io::Error),
-    /// The lines up to the position have changed.
+    /// The lines before the resume position have changed since the journal was written.
     OtherLines {
         lines: u64,
     },
@@ -48,7 +48,7 @@ pub struct Source {
     pub shape: Shape,
     /// Prefix added to every key.
     pub prefix: String,
-    /// Longer values are not read.
+    /// The maximum value length; longer values are skipped without being read.
     pub value_len_max: u64,
     /// Position to resume after.
     pub after: Option<Position>,
@@ -61,7 +61,7 @@ impl Source {
         countable.then(|| self.walk().count() as u64)
     }
 
-    /// Starts the reader. Finding the position may take a while.
+    /// Starts the reader thread. Seeking to the resume position may take a while.
     pub fn start(self) -> Result<Receiver<Reading>, StartError> {
         let (sender, receiver) = channel(READ_AHEAD);
         let (attributes, lines) = match self.shape {
@@ -80,8 +80,8 @@ impl Source {
         Ok(receiver)
     }
 
-    /// Reads the file that an export has written next to the tree: attributes of files, and lines to
-    /// import after the files.
+    /// Reads the `DIR.rest.jsonl` file that an export has written next to the tree. That file holds file attributes,
+    /// and JSON lines to import after the tree's files.
     fn beside_tree(&self) -> Result<(FileAttributes, Option<FileLines>), StartError> {
         check_tree(&self.path)?;
         if self.path.join(tree::UNFINISHED).exists() {
@@ -112,12 +112,12 @@ impl Source {
         }
     }
 
-    /// The files after the position. A walk is in the order of paths.
+    /// Lists the files after the resume position, in path order.
     fn walk(&self) -> impl Iterator<Item = Result<FoundFile, NotAFile>> + use<> {
         let (root, after) = (self.path.clone(), self.after.clone());
         let is_done = move |path: &Path| match &after {
             Some(Position::Path(after)) => path.strip_prefix(&root).is_ok_and(|path| path <= after),
-            // The lines next to the tree come after all files.
+            // The JSON lines are imported after all files, so a position in the lines means that all files are done.
             Some(Position::Lines { .. }) => true,
             None => false,
         };
@@ -133,7 +133,7 @@ impl Source {
             let path = path.and_then(|path| path.strip_prefix(&self.path).ok());
             let position = path.map(|path| Position::Path(path.to_owned()));
             let item = self.read_file(found, attributes);
-            // The import has ended.
+            // The receiver is gone, so the import has ended.
             if to.blocking_send(Reading { item, position }).is_err() {
                 return;
             }
@@ -183,7 +183,7 @@ pub fn too_large(name: String, len: u64, limit: u64) -> Outcome {
     Outcome::Skipped(Named { name, reason })
 }
 
-/// A path of the wrong shape.
+/// A path that does not match the requested format.
 #[derive(Debug, thiserror::Error)]
 enum OtherShape {
     #[error("it is a directory, not a file of JSON lines: --format tree imports it")]

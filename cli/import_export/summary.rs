@@ -6,8 +6,8 @@ use serde::Serialize;
 
 use crate::failure::Failure;
 
-/// Maximum number of skipped and failed items that a summary names. The rest is only counted, since
-/// there may be millions.
+/// Maximum number of skipped and failed items that a summary names. Further items are only counted, since there may be
+/// millions.
 const NAMED_MAX: usize = 1000;
 
 /// Item counts by outcome.
@@ -15,7 +15,7 @@ const NAMED_MAX: usize = 1000;
 pub struct Summary {
     /// Items written.
     pub transferred: u64,
-    /// Items that the bucket already held, or that `--only-missing` left alone.
+    /// Items that the bucket already held, or that were not written because of `--only-missing`.
     pub unchanged: u64,
     /// Items deleted after they were listed.
     pub gone: u64,
@@ -28,13 +28,13 @@ pub struct Summary {
     /// Whether the command stopped early because of too many failures.
     pub stopped: bool,
     pub seconds: f64,
-    /// The file next to an exported tree, with the data that files can't hold.
+    /// The `DIR.rest.jsonl` file of a tree export, with the data that files can't hold.
     pub beside: Option<Beside>,
     /// The first skipped and failed items, each with its reason.
     pub named: Vec<Named>,
 }
 
-/// The file next to a tree, and the number of items in it.
+/// The `DIR.rest.jsonl` file of a tree export, and the number of items in that file.
 #[derive(Debug, Serialize)]
 pub struct Beside {
     pub path: String,
@@ -88,7 +88,7 @@ impl Summary {
         self
     }
 
-    /// An error if an item failed, or was skipped although `may_skip` is false.
+    /// Returns an error if an item failed, or if an item was skipped and `may_skip` is false.
     pub fn into_result(self, may_skip: bool) -> Result<(), Failure> {
         let items = self.transferred + self.unchanged + self.skipped + self.failed;
         match (self.failed, self.stopped) {
@@ -102,7 +102,7 @@ impl Summary {
         }
     }
 
-    /// One line for people; `verb` is "imported" or "exported".
+    /// Formats the summary as one readable line; `verb` is "imported" or "exported".
     pub fn as_text(&self, verb: &str) -> String {
         let gone = match self.gone {
             0 => String::new(),

@@ -13,7 +13,7 @@ use std::path::{Component, Path, PathBuf};
 
 use walkdir::WalkDir;
 
-/// The directory below the root in which an export writes files until they are complete.
+/// The subdirectory in which an export keeps each file until the file is complete.
 pub const UNFINISHED: &str = ".cartwheel-export";
 
 /// A file of the tree.
@@ -80,7 +80,7 @@ fn found(root: &Path, entry: &walkdir::DirEntry) -> Result<FoundFile, NotAFile> 
 }
 
 fn unreadable(cause: walkdir::Error) -> NotAFile {
-    // The error text contains the path.
+    // Wrap the whole error, because its text contains the path.
     let cause = io::Error::other(cause);
     NotAFile::Unreadable { cause }
 }
@@ -90,7 +90,7 @@ fn key_of(relative: &Path) -> Vec<u8> {
     names.join(&b'/')
 }
 
-/// The file of JSON lines next to a tree, which must exist; none for the root directory `/`.
+/// The path of the `DIR.rest.jsonl` file for an existing directory DIR; `None` for the root directory `/`.
 pub fn rest_of(root: &Path) -> io::Result<Option<PathBuf>> {
     let root = root.canonicalize()?;
     Ok(root.file_name().map(|name| {
@@ -100,11 +100,11 @@ pub fn rest_of(root: &Path) -> io::Result<Option<PathBuf>> {
     }))
 }
 
-/// The path of a key's value below a root; none if the key is not a path below it.
+/// The file path for a key; `None` if the key is not a valid relative path inside `root`.
 pub fn path_of(root: &Path, key: &[u8]) -> Option<PathBuf> {
     let relative = Path::new(OsStr::from_bytes(key));
     let plain = |component| matches!(component, Component::Normal(_));
-    // Compared with the key, since `Path` ignores double and trailing slashes.
+    // Compare the path's components with the key itself, since `Path` ignores double and trailing slashes.
     let safe = !key.is_empty() && !key.contains(&0) && relative.components().all(plain);
     let safe = safe && !relative.starts_with(UNFINISHED);
     (safe && key_of(relative) == key).then(|| root.join(relative))

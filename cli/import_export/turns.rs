@@ -6,7 +6,7 @@
 //!   x 2 ──────────────┴──► written
 //! ```
 //!
-//! Without turns, concurrent puts of one key would become siblings.
+//! Items with the same key take turns, because concurrent puts of one key would become siblings.
 
 use std::collections::BTreeMap;
 
@@ -14,24 +14,24 @@ use bytes::Bytes;
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::sync::oneshot::{Receiver, Sender, channel};
 
-/// Number of keys at which finished keys are removed: twice the maximum in flight, so that the scan is rare.
+/// Finished keys are pruned when the map reaches this size: twice the maximum in flight, so that pruning is rare.
 const KEPT_MAX: usize = 2048;
 
-/// Turns per key, taken in the order of the source.
+/// Orders the writes of each key as they appear in the source.
 #[derive(Default)]
 pub struct Turns {
-    /// Closed when the last turn of the key is over.
+    /// For each key, a channel that closes when the key's most recently queued write has finished.
     last: BTreeMap<Bytes, Receiver<()>>,
 }
 
-/// The turn of one item; it ends when it is dropped.
+/// An item's place in the write queue of its key. Dropping the turn lets the next item proceed.
 pub struct Turn {
     before: Option<Receiver<()>>,
     _over: Sender<()>,
 }
 
 impl Turns {
-    /// Takes the next turn of a key.
+    /// Queues a write after all earlier writes of this key.
     pub fn take(&mut self, key: &Bytes) -> Turn {
         if self.last.len() >= KEPT_MAX {
             let in_flight = |over: &mut Receiver<()>| over.try_recv() == Err(TryRecvError::Empty);
@@ -46,7 +46,7 @@ impl Turns {
 }
 
 impl Turn {
-    /// Waits until the previous turn of the key is over.
+    /// Waits until the previous write of the key has finished.
     pub async fn come(&mut self) {
         if let Some(before) = self.before.take() {
             // Nothing is ever sent: the wait ends when the sender is dropped.

@@ -16,9 +16,9 @@ pub struct Writer {
 
 /// Values of a key before the write.
 enum Held {
-    /// Values that stay: the item's own values, or any values with `--only-missing`.
+    /// The existing values are kept, because they equal the item's values or `--only-missing` is given.
     Kept,
-    /// Other values, or none; the context covers them.
+    /// The key has different values or no values; the context covers the existing values.
     Other(Context),
 }
 
@@ -33,7 +33,7 @@ impl Writer {
         }
     }
 
-    /// Replaces the values of a key. Returns false if they stay.
+    /// Replaces the values of a key. Returns false if the existing values are kept.
     async fn replace(&self, item: Item) -> Result<bool, Error> {
         let mut context = match self.held(&item).await? {
             Held::Kept => return Ok(false),
@@ -44,7 +44,7 @@ impl Writer {
             let put = put.content_type(value.attributes.content_type);
             let metadata = value.attributes.metadata.into_iter();
             let put = metadata.fold(put, |put, (name, value)| put.metadata(name, value));
-            // Only the first put replaces the old values: the others are to be its siblings.
+            // Only the first put replaces the old values: the later puts must become siblings of the first.
             put.context(std::mem::take(&mut context)).send().await?;
         }
         Ok(true)
@@ -67,7 +67,7 @@ impl Writer {
     }
 }
 
-/// Compares siblings, which have no order.
+/// Whether two lists of siblings are equal, ignoring their order.
 fn same(mut left: Vec<ItemValue>, mut right: Vec<ItemValue>) -> bool {
     left.sort();
     right.sort();

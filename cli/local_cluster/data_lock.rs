@@ -1,6 +1,6 @@
 //! Lock on the data of a local cluster: one `cartwheel dev` at a time.
 //!
-//! A second process would write its ports into the configuration of running nodes, and into their logs.
+//! Without the lock, a second `cartwheel dev` would overwrite the running nodes' ports and write into their logs.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Read, Write};
@@ -8,11 +8,11 @@ use std::path::Path;
 
 use super::ClusterFileError;
 
-/// Locked while the cluster runs; holds the process id of the lock's holder. It is never removed:
-/// else one process could lock the removed file and another a new one.
+/// The lock file, which holds the process id of the lock's holder. The file is never removed, or one process could lock
+/// the removed file while another process locks a new file.
 const FILE: &str = "dev.lock";
 
-/// Held lock, released when it is dropped or the process ends in any way.
+/// A held lock, released on drop or when the process exits for any reason.
 pub struct DataLock {
     _file: File,
 }
@@ -46,7 +46,7 @@ fn open(path: &Path) -> io::Result<File> {
         fs::create_dir_all(data)?;
     }
     let mut options = OpenOptions::new();
-    // Not truncated: the content belongs to the holder of the lock.
+    // Do not truncate the file: it may hold the process id of the lock's current holder.
     options.read(true).write(true).create(true).truncate(false);
     options.open(path)
 }

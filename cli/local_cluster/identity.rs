@@ -19,7 +19,7 @@ pub struct Identity {
     pub id: ClusterId,
     pub secret: String,
     pub nodes: u8,
-    /// The port that the cluster was created with. A single start may use another.
+    /// The port that the cluster was created with. `--port` can override this port for one start.
     pub port: u16,
 }
 
@@ -72,7 +72,7 @@ impl ClusterFileError {
 }
 
 impl Identity {
-    /// Reads the identity of a data directory, or stores a new one.
+    /// Reads the identity of a data directory, or stores `new` if the directory has no identity.
     pub fn of(data: &Path, new: Self) -> Result<Self, ClusterFileError> {
         let (path, wanted) = (data.join(FILE), new.nodes);
         let identity = match Self::kept(data)? {

@@ -10,8 +10,8 @@
 //!   DATA/node-1/log         output of the process
 //! ```
 //!
-//! Each process stops when its standard input is closed, so that none outlives its parent process,
-//! however that ends.
+//! Each node stops when its standard input is closed, so that no node outlives the parent process, even if the parent
+//! is killed.
 
 mod data_lock;
 mod identity;

@@ -1,7 +1,7 @@
 //! Nodes that outlive a killed `cartwheel dev`.
 //!
-//! They stop by themselves, since their standard input is closed. Until then they hold their stores
-//! and ports.
+//! Orphaned nodes stop by themselves, since their standard input is closed. Until they have stopped, they hold their
+//! stores and ports.
 
 use std::time::{Duration, Instant};
 
@@ -11,10 +11,10 @@ use tokio::time::sleep;
 use super::{ClusterFileError, Plan};
 use crate::output;
 
-/// The same time that a node waits for another process to release its store.
+/// Timeout for orphaned nodes to stop; a starting node waits equally long for a locked store.
 const WAIT: Duration = Duration::from_secs(10);
 
-/// Interval between checks of their stores.
+/// Interval between checks whether orphaned nodes still have their stores open.
 const POLL: Duration = Duration::from_millis(50);
 
 /// Waits until no node of an earlier start has its store open.

@@ -38,7 +38,7 @@ pub struct Plan {
     data: PathBuf,
     port: u16,
     identity: Identity,
-    /// Empty if the nodes reach each other directly.
+    /// The addresses of the relays between nodes; empty if the nodes connect directly.
     relays: RelayAddresses,
 }
 
@@ -85,7 +85,7 @@ impl Plan {
         Self::new(&self.data, self.port, self.identity.clone(), running)
     }
 
-    /// The node of an id, whether it runs or not.
+    /// The planned node with this id, whether or not that node is running.
     pub fn node(&self, id: u8) -> PlannedNode {
         PlannedNode::new(&self.data, self.port, id)
     }
@@ -101,7 +101,7 @@ impl Plan {
         }
     }
 
-    /// The same plan, whose nodes reach each other through relays.
+    /// Returns this plan with all traffic between nodes routed through relays.
     pub fn through(self, relays: RelayAddresses) -> Self {
         Self { relays, ..self }
     }
@@ -117,7 +117,7 @@ impl Plan {
             .flat_map(move |from| others(from).map(move |to| (from, to)))
     }
 
-    /// The file with the nodes that run.
+    /// The file that lists the ids of the running nodes.
     pub fn roster(&self) -> Roster {
         Roster::of(&self.data, self.identity.nodes)
     }
@@ -126,7 +126,7 @@ impl Plan {
         self.identity.id
     }
 
-    /// The last port of a plan, if it is a valid port.
+    /// The highest port that these nodes need; `None` if that port would exceed 65535.
     pub fn last_port(nodes: u8, port: u16) -> Option<u16> {
         let steps = PORT_STEP.checked_mul(u16::from(nodes.checked_sub(1)?))?;
         port.checked_add(steps)?.checked_add(1)
@@ -171,13 +171,13 @@ impl Plan {
             Some(seed) if node.id > self.identity.nodes => {
                 format!("client = \"{client}\"\nbridge = \"{bridge}\"\nseed = \"{seed}\"\n")
             }
-            // A sole founder needs a seed if its directory was emptied.
+            // The only founding node needs a seed to rejoin if its data directory was emptied.
             Some(seed) if self.identity.nodes == 1 => format!("seed = \"{seed}\"\n"),
             _ => String::new(),
         }
     }
 
-    /// The line of a member in the configuration of a node.
+    /// The entry for `member` in the member list of `node`'s configuration.
     fn member(&self, node: &PlannedNode, member: &PlannedNode) -> String {
         let PlannedNode { id, client, .. } = member;
         let relay = self.relays.get(&(node.id, *id));
@@ -223,7 +223,7 @@ impl PlannedNode {
         self.folder.join("config.toml")
     }
 
-    /// The file for the output of its process.
+    /// The file for the output of this node's process.
     pub fn log_file(&self) -> PathBuf {
         self.folder.join("log")
     }

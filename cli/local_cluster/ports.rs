@@ -1,5 +1,5 @@
-//! Check of the ports of a local cluster before anything is started: a node that failed on its port
-//! would leave files behind, and another cluster might reply on that port.
+//! Checks that the ports of a local cluster are free before any node starts. A node that fails to bind its port would
+//! leave files behind, and another cluster might reply on that port.
 
 use std::io;
 use std::net::TcpListener;
@@ -25,7 +25,7 @@ impl PortError {
     }
 }
 
-/// Binds all ports of a plan for a moment, all at once, so that duplicates fail too.
+/// Briefly binds all ports of a plan at the same time, so that a port used twice fails too.
 pub fn probe(plan: &Plan) -> Result<(), PortError> {
     let addresses = plan
         .nodes

@@ -25,7 +25,7 @@ pub struct NodeProcess {
     pub node: PlannedNode,
     pub process_id: u32,
     child: Child,
-    /// The process stops when this is dropped.
+    /// The node's standard input; dropping this pipe stops the node.
     stdin: Option<ChildStdin>,
     log_began: u64,
 }
@@ -59,7 +59,7 @@ pub fn is_own(variable: &str) -> bool {
 }
 
 impl NodeProcess {
-    /// Starts a node with this configuration; the settings override it.
+    /// Starts a node with this configuration file; `settings` override the file.
     pub fn start(
         node: &PlannedNode,
         config: &str,
@@ -96,7 +96,7 @@ impl NodeProcess {
             .stdin(Stdio::piped())
             .stdout(log.try_clone()?)
             .stderr(log);
-        // In another process group, Ctrl-C reaches only the parent, which stops its nodes in order.
+        // Each node has its own process group, so Ctrl-C reaches only the parent, which stops the nodes cleanly.
         let mut child = command.process_group(0).spawn()?;
         Ok(Self {
             node: node.clone(),
@@ -122,7 +122,7 @@ impl NodeProcess {
         }
     }
 
-    /// Tells the process to stop, and kills it if it does not.
+    /// Tells the process to stop, and kills the process if it is still running after `STOP_WAIT`.
     pub async fn stop(mut self) {
         drop(self.stdin.take());
         if timeout(STOP_WAIT, self.child.wait()).await.is_err() {

@@ -1,4 +1,4 @@
-//! Relays between the nodes of a local cluster. They can cut some nodes off from the rest.
+//! Relays between the nodes of a local cluster, used to simulate network partitions.
 //!
 //! Each ordered pair of nodes has its own relay. A cut relay forwards no bytes but keeps its connections: to the nodes
 //! this looks like a network that drops every packet.
@@ -18,7 +18,7 @@ use tokio::time::sleep;
 use super::Plan;
 use crate::output;
 
-/// Interval between polls of the file with the ids.
+/// Interval between polls of the file that lists the cut-off nodes.
 const POLL: Duration = Duration::from_millis(100);
 
 const BUFFER_LEN: usize = 64 * 1024;
@@ -32,7 +32,7 @@ struct Cuts {
 }
 
 impl Cuts {
-    /// Whether bytes of one node reach another.
+    /// Whether traffic from one node reaches another node.
     fn spare(&self, (from, to): (u8, u8)) -> bool {
         self.off.contains(&from) == self.off.contains(&to) && !self.one_way.contains(&(from, to))
     }
@@ -41,7 +41,7 @@ impl Cuts {
 /// The relay address for each pair of node ids (from, to).
 pub type RelayAddresses = BTreeMap<(u8, u8), String>;
 
-/// The running relays of a cluster. They end when this is dropped.
+/// The running relays of a cluster. Dropping this value stops the relays.
 pub struct Relays {
     pub addresses: RelayAddresses,
     _tasks: JoinSet<()>,
@@ -55,7 +55,7 @@ struct Route {
 }
 
 impl Relays {
-    /// Starts a relay for each pair of nodes. The file says what is cut.
+    /// Starts a relay for each pair of nodes. `file` lists the nodes and links to cut.
     pub async fn start(plan: &Plan, file: PathBuf) -> io::Result<Self> {
         let (sender, cuts) = watch::channel(Cuts::default());
         let mut relays = Self {
@@ -76,7 +76,7 @@ impl Relays {
     }
 }
 
-/// Keeps the cuts up to date with their file. Without a file nothing is cut.
+/// Polls the file that lists the cuts, and publishes each change. If the file is missing, no link is cut.
 async fn follow(file: PathBuf, cuts: watch::Sender<Cuts>) {
     let mut last = String::new();
     loop {
@@ -120,14 +120,14 @@ async fn accept(listener: TcpListener, to: String, route: Route) {
 async fn relay(from: TcpStream, to: String, mut route: Route) {
     let mut back = route.reversed();
     route.until_open().await;
-    // A handshake needs both directions.
+    // Wait for the reverse direction too, because a handshake needs both directions.
     back.until_open().await;
     let Ok(to) = TcpStream::connect(to).await else {
         return;
     };
     let _ = (from.set_nodelay(true), to.set_nodelay(true));
     let ((from_read, from_write), (to_read, to_write)) = (from.into_split(), to.into_split());
-    // The end of one direction ends the other: a node closes its connections as a whole.
+    // When one direction ends, close the other direction too: nodes never half-close a connection.
     tokio::select! {
         biased;
         _ = copy(from_read, to_write, route) => {}
@@ -143,7 +143,7 @@ async fn copy(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, mut route: Route)
         if len == 0 {
             return Ok(());
         }
-        // The route may have been cut while this waited for bytes.
+        // The route may have been cut while the relay waited for bytes.
         route.until_open().await;
         to.write_all(&buffer[..len]).await?;
     }
@@ -160,7 +160,7 @@ impl Route {
 
     async fn until_open(&mut self) {
         let ends = self.ends;
-        // Fails only when the cluster stops.
+        // The wait fails only when the cluster stops.
         let _ = self.cuts.wait_for(|cuts| cuts.spare(ends)).await;
     }
 }

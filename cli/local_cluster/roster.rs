@@ -1,4 +1,4 @@
-//! The ids of the nodes that run, in a file that `dev add` and `dev remove` change and `dev` follows.
+//! The file with the ids of the running nodes. `dev add` and `dev remove` edit the file, and `dev` polls it.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -9,7 +9,7 @@ use crate::files;
 
 const FILE: &str = "nodes";
 
-/// The file with the ids. If it is missing, the founding nodes run.
+/// The file with the ids of the running nodes. If the file is missing, the founding nodes run.
 pub struct Roster {
     path: PathBuf,
     founding: u8,
@@ -45,7 +45,7 @@ impl Roster {
     }
 }
 
-/// The ids as the file has them.
+/// Formats node ids for the roster file.
 pub fn as_text(nodes: &BTreeSet<u8>) -> String {
     let ids: Vec<String> = nodes.iter().map(u8::to_string).collect();
     ids.join(",")

@@ -22,7 +22,7 @@ pub fn as_text(nodes: &[CountersDescription]) -> String {
     let mut registry = Registry::with_prefix("cartwheel");
     registry.register_collector(Box::new(Nodes(nodes.to_vec())));
     let mut text = String::new();
-    // Only writing can fail, and writing to a string never does.
+    // Encoding fails only on a write error, and writing to a string can't fail.
     let _ = prometheus_text::encode(&mut text, &registry);
     text
 }

@@ -7,7 +7,7 @@ use super::{Asking, FirstContact, ServeError, present_memory};
 use crate::configuration::Sources;
 use crate::failure::Failure;
 
-/// Validates a configuration, with the settings of its seed if it names no members.
+/// Loads and validates a configuration. If the configuration names no members, a seed supplies the cluster's settings.
 pub fn load(
     mut sources: Sources,
     extensions: &[Extension],

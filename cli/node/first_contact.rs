@@ -16,7 +16,7 @@ use crate::configuration::Sources;
 use crate::failure::Failure;
 use crate::{connection, files};
 
-/// The file in the data directory.
+/// The file in the data directory that stores the seed's reply.
 const FILE: &str = "founding.toml";
 
 /// Interval between attempts to reach the seeds.
@@ -26,7 +26,7 @@ const PAUSE: Duration = Duration::from_millis(500);
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Asking {
     Once,
-    /// Until one replies or a signal arrives: containers start in any order.
+    /// Retry until a seed replies or a signal arrives, because containers start in any order.
     Patiently,
 }
 
@@ -69,7 +69,7 @@ impl FirstContact {
         has("client") && has("bridge") && !has("seed") && !knows_cluster
     }
 
-    /// Refuses settings that differ from the seed's, before a store records them.
+    /// Refuses settings that differ from the seed's settings, before a new store records the wrong values.
     pub fn check(&self, Config { cluster, ring, .. }: &Config) -> Result<(), ServeError> {
         let founding = &self.founding;
         let settings = [
@@ -89,7 +89,7 @@ impl FirstContact {
         }
     }
 
-    /// Saves the settings. The store must exist already, since it is only created in an empty directory.
+    /// Saves the settings. The store must exist already, since a store is created only in an empty directory.
     pub fn save(self) -> Result<(), Failure> {
         let (action, path) = ("write", self.path);
         files::replace(&path, &as_toml(&self.founding)).map_err(|cause| Failure::File {

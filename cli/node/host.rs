@@ -10,7 +10,7 @@ pub struct Host {
 }
 
 impl Host {
-    /// Takes the file system of the data directory, which does not change.
+    /// Takes the file system of the data directory as an argument, since the file system never changes.
     pub fn new(file_system: String) -> Self {
         Self { file_system }
     }

@@ -9,7 +9,7 @@ use super::ServeError;
 const GROUPS: &str = "/sys/fs/cgroup";
 const OLD_GROUPS: &str = "/sys/fs/cgroup/memory";
 
-/// Bytes of memory of the machine, or of its container if that has less.
+/// The machine's memory in bytes, or the container's memory limit if that limit is lower.
 pub fn present_memory() -> Result<u64, ServeError> {
     let machine = total(&fs::read_to_string("/proc/meminfo")?);
     let machine = machine.ok_or_else(|| io::Error::other("/proc/meminfo has no MemTotal"))?;
@@ -26,7 +26,7 @@ fn total(info: &str) -> Option<u64> {
     Some(kib.parse::<u64>().ok()? * 1024)
 }
 
-/// The memory limits of this process's cgroups, each given as `id:controllers:path`, and of their ancestors.
+/// The memory limits of this process's cgroups and their ancestors. `groups` has `id:controllers:path` lines.
 fn limits(groups: &str) -> impl Iterator<Item = u64> {
     let groups = groups.lines().filter_map(|line| {
         let (controllers, path) = line.split_once(':')?.1.split_once(':')?;

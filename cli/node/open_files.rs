@@ -1,5 +1,5 @@
-//! Limit of open files: the process raises it as far as needed and allowed. The store's share is reserved first, and
-//! client connections get the rest.
+//! The limit of open files, which the process raises as far as needed and allowed. The store's file descriptors are
+//! reserved first, and client connections get the rest.
 
 use std::io;
 
@@ -8,7 +8,7 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
 use super::ServeError;
 
-/// Raises the limit of this process and divides it.
+/// Raises this process's limit of open files, and divides the limit between the store and connections.
 pub fn divide_open_files(needs: &FileNeeds) -> Result<FileBudget, ServeError> {
     let (before, hard) = getrlimit(Resource::RLIMIT_NOFILE).map_err(io::Error::from)?;
     let limit = raised(before, hard, needs.ample());
@@ -37,7 +37,7 @@ pub fn divide_open_files(needs: &FileNeeds) -> Result<FileBudget, ServeError> {
     Ok(budget)
 }
 
-/// Raises the limit and returns it. Some systems refuse even their hard limit: then it is unchanged.
+/// Raises the limit of open files and returns the result. If the system refuses, the old limit is returned.
 fn raised(soft: u64, hard: u64, wanted: u64) -> u64 {
     let limit = wanted.min(hard);
     if limit <= soft {

@@ -34,7 +34,7 @@ pub enum ServeError {
     },
     #[error("{key} differs from the setting on the seed {seed}")]
     SeedDiffers { seed: String, key: &'static str },
-    /// The system refuses a resource.
+    /// The operating system refused a resource.
     #[error("can't start: {0}")]
     System(#[from] io::Error),
     /// A fault that restarting an actor does not fix.

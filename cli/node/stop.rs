@@ -28,9 +28,9 @@ pub struct Stopping {
 }
 
 impl Stopping {
-    /// Starts listening for signals; needs a runtime.
+    /// Starts listening for signals. Must be called within a runtime.
     pub fn new() -> io::Result<Self> {
-        // Only the first reason counts.
+        // Only the first reason to stop is kept.
         let (sender, reasons) = channel(1);
         Ok(Self {
             reasons,
@@ -48,8 +48,8 @@ impl Stopping {
         })
     }
 
-    /// Adds the end of standard input as a reason: the parent process holds the other end, and the
-    /// system closes it however that process ends.
+    /// Also stops the node when standard input is closed. The parent process holds the other end of the pipe, which the
+    /// operating system closes even if the parent is killed.
     pub fn with_stdin(&self) -> io::Result<()> {
         let sender = self.sender.clone();
         let watch = thread::Builder::new().name("stdin".to_owned());
@@ -61,7 +61,7 @@ impl Stopping {
         Ok(())
     }
 
-    /// Waits for the first reason.
+    /// Waits for the first reason to stop the node.
     pub async fn reason(&mut self) -> StopReason {
         tokio::select! {
             biased;
@@ -72,7 +72,7 @@ impl Stopping {
     }
 }
 
-/// Sleeps before the node has its runtime. Returns whether a signal ended the sleep.
+/// Sleeps during startup, before the node has a runtime. Returns whether a signal ended the sleep.
 pub fn is_stopped_within(time: Duration) -> bool {
     actix_rt::Runtime::new().is_ok_and(|runtime| {
         runtime.block_on(async {

@@ -15,12 +15,11 @@ use cartwheel_storage::{OpenError, OpenOptions, RocksStore, file_system_of, hold
 use super::ServeError;
 use super::stop::is_stopped_within;
 
-/// Maximum time that closing waits for other references to the store.
+/// Maximum time that `close` waits for other references to the store to be dropped.
 const LET_GO: Duration = Duration::from_secs(5);
 
-/// Timeout for a directory that another process has open. A killed node keeps its directory
-/// until the system has freed its memory: some hundred milliseconds for some gigabytes, and more on a
-/// busy machine.
+/// Timeout for a directory that another process has open. A killed node keeps its directory locked until the system has
+/// freed its memory, which takes a few hundred milliseconds for a few gigabytes, and more on a busy machine.
 const LOCK_WAIT: Duration = Duration::from_secs(10);
 
 /// Interval between attempts to open a locked directory.
@@ -104,10 +103,10 @@ impl NodeStore {
         }
     }
 
-    /// Commits queued writes and closes the store. All its users have been told to stop.
+    /// Commits queued writes and closes the store. The caller must first tell all users of the store to stop.
     pub fn close(self) {
         let Self::Rocks(store) = self else { return };
-        // A thread that still reads while the process ends would crash it.
+        // Wait for other threads to release the store: a read during process exit would crash the process.
         let began = Instant::now();
         while Arc::strong_count(&store) > 1 && began.elapsed() < LET_GO {
             thread::sleep(Duration::from_millis(5));
@@ -119,7 +118,7 @@ impl NodeStore {
     }
 }
 
-/// Opens the store. If another process has it open, waits for that process to end; on a full disk, for space.
+/// Opens the store. Waits while another process has the store open, or while the disk is full.
 fn open_once_free(options: &OpenOptions) -> Result<RocksStore, OpenError> {
     let began = Instant::now();
     let mut is_reported = false;

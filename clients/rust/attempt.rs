@@ -11,13 +11,13 @@ use crate::connection_error::{BadAnswer, ConnectionError};
 /// A failed attempt of a request.
 #[derive(Clone, Debug)]
 pub struct Attempt {
-    /// The endpoint.
+    /// The endpoint that was tried.
     pub endpoint: Arc<str>,
-    /// The reason.
+    /// Why the attempt failed.
     pub cause: AttemptError,
-    /// How long it took.
+    /// How long the attempt took.
     pub duration: Duration,
-    /// Whether it was a write and may have been applied.
+    /// Whether the request was a write that this attempt may have applied.
     pub in_doubt: bool,
 }
 
@@ -32,7 +32,7 @@ impl Attempt {
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum AttemptError {
-    /// There was no connection, or it ended before the reply.
+    /// There was no connection, or the connection ended before the reply.
     #[error(transparent)]
     Connection(#[from] Arc<ConnectionError>),
     /// The reply did not arrive in time.
@@ -46,7 +46,7 @@ pub enum AttemptError {
     BadAnswer(BadAnswer),
 }
 
-/// Failure of a call, before it is known what it means for the request.
+/// Failure of one call on a connection, before the client decides whether to retry the request.
 #[derive(Debug)]
 pub(crate) struct Failure {
     pub(crate) cause: AttemptError,
@@ -61,7 +61,7 @@ impl Failure {
     }
 }
 
-/// Formats attempts on one line. Each reason is written once, after all endpoints that it applies to.
+/// Formats failed attempts on one line, with the endpoints grouped by the reason of their failure.
 pub(crate) struct Listed<'a>(pub(crate) &'a [Attempt]);
 
 /// Attempts at one endpoint that failed for the same reason.

@@ -27,14 +27,14 @@ pub(crate) enum Effect {
 }
 
 impl Effect {
-    /// The access column of the message table. An extension's message may write.
+    /// Whether a message kind reads or writes, according to the message table. An extension's message may write.
     pub(crate) fn of(kind: Kind) -> Self {
         match kind.entry().map(|entry| entry.access) {
             Some(Access::Read) => Self::Read,
             Some(Access::Write) | None => Self::Write,
         }
     }
-    /// Caps a write's timeout: nodes keep dedup ids for a limited time, so a later retry could bring a value back.
+    /// Caps a write's timeout: dedup ids expire, so a later retry could resurrect a replaced value.
     fn limit(self, mut time: TimeLimit) -> TimeLimit {
         if self == Self::Write {
             time.timeout = time.timeout.min(REQUEST_TIMEOUT_MAX);
@@ -43,7 +43,7 @@ impl Effect {
     }
 }
 
-/// The failed attempts of one request, and the limits of further ones.
+/// The failed attempts of one request, and the limits on further retries.
 pub(crate) struct Attempts {
     settings: Arc<Settings>,
     effect: Effect,
@@ -75,7 +75,7 @@ impl Attempts {
         self.time.deadline()
     }
 
-    /// Flags of the next attempt. Only a write that may have been applied is marked as repeated.
+    /// Frame flags for the request's next attempt. Only a write that may have been applied is flagged as repeated.
     pub(crate) fn flags(&self) -> Flags {
         if self.repeated || Attempt::any_in_doubt(&self.failed) {
             Flags::REPEATED
@@ -84,7 +84,7 @@ impl Attempts {
         }
     }
 
-    /// Deadline of an attempt that starts now. The last attempt has all the remaining time.
+    /// Deadline of an attempt that starts now. The last attempt may use all of the request's remaining time.
     pub(crate) fn attempt_deadline(&self) -> Instant {
         let attempt = if self.pauses.are_spent() {
             self.time.timeout
@@ -98,7 +98,7 @@ impl Attempts {
         &self.failed
     }
 
-    /// The route of a request whose last attempt got a reply.
+    /// The history of attempts of a request whose last attempt got a reply.
     pub(crate) fn into_route(self, endpoint: Arc<str>, duration: Duration) -> Route {
         if !self.failed.is_empty() {
             let failed = Listed(&self.failed);
@@ -126,7 +126,7 @@ impl Attempts {
         };
         let pause = match &failed.cause {
             AttemptError::Refused(refusal) => self.pauses.after(refusal),
-            // No pause: the pool waits for a connection, and the next attempt goes to another node.
+            // Retry at once: the pool waits for a connection, and the next attempt goes to another node.
             AttemptError::Connection(_) | AttemptError::NoReply => self.pauses.none(),
             AttemptError::BadAnswer(_) => None,
         };
@@ -147,7 +147,7 @@ impl Attempts {
     /// The error of the request after its last attempt.
     fn end(&mut self, last: Attempt) -> Error {
         let after = match &last.cause {
-            // The node's error reports only the time that was left for the last attempt.
+            // The node's timeout error covers only the last attempt, so report the whole request's time.
             AttemptError::Refused(RequestError::TimedOut { .. }) if !self.failed.is_empty() => {
                 Some(self.time.elapsed())
             }

@@ -99,7 +99,7 @@ impl Bucket {
         shared.exchange().ask(&message, time).await
     }
 
-    /// Returns why one of the nodes has not purged the tombstone of a deleted key.
+    /// Asks one node why it has not purged the tombstone of a deleted key.
     pub async fn tombstone(&self, key: impl AsRef<[u8]>) -> Result<TombstoneDescription, Error> {
         let message = Tombstone {
             bucket: self.name.to_string(),

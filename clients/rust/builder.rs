@@ -17,16 +17,16 @@ use crate::settings::Settings;
 use crate::time_limit::TIMEOUT_MAX;
 use crate::write_clock::WriteClock;
 
-/// Default timeout of a request: an interactive user does not wait longer.
+/// Default timeout of a request: about as long as an interactive user will wait.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Default timeout of one attempt: two fit into the timeout of a request.
+/// Default timeout of one attempt of a request: two attempts fit into the request's timeout.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Default timeout of a connection with its handshake.
+/// Default timeout for opening a connection, including the handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Default number of retries: with their delays, about two seconds.
+/// Default number of retries. Their backoff delays add up to about two seconds.
 const RETRIES: u32 = 4;
 
 /// Builder of a [`Client`].
@@ -64,8 +64,8 @@ impl ClientBuilder {
         }
     }
 
-    /// Sets the client addresses of nodes, as `host:port`. One is enough; with several, the client keeps
-    /// working when one is down.
+    /// Sets the client addresses of nodes, as `host:port`. One endpoint is enough; with several endpoints, the client
+    /// keeps working when a node is down.
     pub fn endpoints<E: AsRef<str>>(mut self, endpoints: impl IntoIterator<Item = E>) -> Self {
         let endpoints = endpoints.into_iter();
         self.endpoints = endpoints.map(|endpoint| endpoint.as_ref().into()).collect();
@@ -80,8 +80,8 @@ impl ClientBuilder {
     }
 
     /// Enables token-aware routing: each single-key request goes straight to an owner, which saves a hop between nodes,
-    /// and the client connects to nodes that join. It fetches the layout every ten seconds, and at once when a reply
-    /// names a newer epoch. By default the client uses only the given endpoints, round-robin.
+    /// and the client connects to nodes that join. The client fetches the layout every ten seconds, and at once when a
+    /// reply names a newer epoch. By default the client uses only the given endpoints, round-robin.
     pub fn follow_layout(mut self) -> Self {
         self.follows_layout = true;
         self
@@ -96,15 +96,15 @@ impl ClientBuilder {
 
     /// Sets the timeout of a request with all its attempts, 5 s by default.
     ///
-    /// A write, or a batch of writes, ends after a minute at the latest: nodes would not recognize later retries.
+    /// A write or a batch of writes times out after a minute at most: nodes could not deduplicate later retries.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
         self
     }
 
-    /// Sets the timeout of one attempt, after which another node is tried, 2 s by default. A connection
-    /// on which a node sends nothing for this time is closed. The last attempt may use all remaining
-    /// time.
+    /// Sets the timeout of one attempt of a request, 2 s by default. After this time the client tries another node, and
+    /// closes the connection if the node has sent nothing at all. The last attempt may use all of the request's
+    /// remaining time.
     pub fn attempt_timeout(mut self, timeout: Duration) -> Self {
         self.attempt_timeout = timeout;
         self
@@ -122,7 +122,7 @@ impl ClientBuilder {
         self
     }
 
-    /// Sets the name of the client in the nodes' logs, of which at most 255 bytes are sent.
+    /// Sets the client name that appears in the nodes' logs. Only the first 255 bytes are sent.
     pub fn name(mut self, name: impl Into<String>) -> Self {
         self.name = name.into();
         self
@@ -134,22 +134,22 @@ impl ClientBuilder {
         self
     }
 
-    /// Replaces the operating system's network.
+    /// Sets a custom connector in place of TCP, as for a simulated network.
     pub fn connect(mut self, connect: impl Connect) -> Self {
         self.connect = Arc::new(connect);
         self
     }
 
-    /// Replaces the operating system's random numbers. Request ids are drawn from them: if two clients
-    /// had the same numbers, their writes would be mistaken for each other's retries.
+    /// Sets a custom source of random numbers. Request ids are drawn from this source: if two clients drew the same
+    /// numbers, one client's writes would be mistaken for retries of the other's.
     pub fn entropy(mut self, entropy: impl Entropy + Send + 'static) -> Self {
         self.entropy = Some(Box::new(entropy));
         self
     }
 
-    /// Opens the connections and waits for the first one. Fails if no endpoint accepts one.
+    /// Opens the connections and waits until the first is established. Fails if no endpoint accepts a connection.
     ///
-    /// Must be called within a tokio runtime, whose tasks drive the connections.
+    /// Call this method within a tokio runtime: the connections run as tokio tasks.
     pub async fn build(self) -> Result<Client, Error> {
         let follows_layout = self.follows_layout;
         Client::open(self.settings()?, follows_layout).await

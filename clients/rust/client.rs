@@ -31,7 +31,7 @@ impl Client {
         ClientBuilder::new()
     }
 
-    /// Opens the connections and waits for the first one.
+    /// Opens the connections and waits until the first is established.
     pub(crate) async fn open(settings: Settings, follows_layout: bool) -> Result<Self, Error> {
         Ok(Self(Arc::new(
             Shared::open(settings, follows_layout).await?,
@@ -43,8 +43,8 @@ impl Client {
         Bucket::new(self.clone(), name)
     }
 
-    /// Creates a bucket; a majority of the members must be up. The nodes choose its id. Creating a bucket that exists
-    /// with the same policy succeeds.
+    /// Creates a bucket; a majority of the members must be up. The nodes choose the bucket's id. Creating a bucket that
+    /// exists with the same policy succeeds.
     pub async fn create_bucket(&self, policy: BucketPolicy) -> Result<BucketPolicy, Error> {
         Ok(self.ask(&BucketCreate { bucket: policy }).await?.bucket)
     }
@@ -55,8 +55,7 @@ impl Client {
         Ok(buckets.map(|description| description.bucket).collect())
     }
 
-    /// Returns the status of one of the nodes. For a specific node, build a client with only its
-    /// endpoint.
+    /// Returns the status of one of the nodes. For a specific node, build a client with only that node's endpoint.
     pub async fn status(&self) -> Result<StatusDescription, Error> {
         self.ask(&Status {}).await
     }
@@ -66,7 +65,7 @@ impl Client {
         self.ask(&Hints {}).await
     }
 
-    /// Returns the counters of one of the nodes, since its start.
+    /// Returns one node's counters, which start at zero when that node starts.
     pub async fn counters(&self) -> Result<CountersDescription, Error> {
         self.ask(&Counters {}).await
     }
@@ -76,7 +75,7 @@ impl Client {
         self.ask(&Repair {}).await
     }
 
-    /// Starts an anti-entropy exchange of one of the nodes with each of its peers.
+    /// Makes one node start an anti-entropy exchange with each of its peers.
     pub async fn repair_now(&self) -> Result<RepairDescription, Error> {
         self.ask(&RepairNow {}).await
     }
@@ -86,8 +85,8 @@ impl Client {
         self.ask(&Jobs {}).await
     }
 
-    /// Pauses, resumes or throttles a kind of job on all nodes, also after restarts and on nodes that join later. A
-    /// majority of the members must be up.
+    /// Pauses, resumes or throttles a kind of job on all nodes. The change survives restarts, and applies to nodes that
+    /// join later. A majority of the members must be up.
     pub async fn change_jobs(
         &self,
         kind: JobKind,
@@ -96,12 +95,12 @@ impl Client {
         self.ask(&JobsChange { kind, change }).await
     }
 
-    /// Returns the members and the owners of the partitions, as one of the nodes knows them.
+    /// Returns the members and the owners of the partitions, as seen by the node that replies.
     pub async fn ring(&self) -> Result<RingDescription, Error> {
         self.ask(&Ring {}).await
     }
 
-    /// Returns the members and the progress of a layout change, as one of the nodes knows them.
+    /// Returns the members and the progress of a layout change, as seen by the node that replies.
     pub async fn cluster(&self) -> Result<ClusterDescription, Error> {
         self.ask(&Cluster {}).await
     }
@@ -111,7 +110,7 @@ impl Client {
         self.ask(&change).await
     }
 
-    /// Stages a change for the next layout. Returns the members afterwards.
+    /// Stages a change for the next layout. Returns the updated member list.
     pub async fn stage_layout(&self, change: StagedChange) -> Result<ClusterDescription, Error> {
         self.ask(&LayoutStage { change }).await
     }
@@ -131,20 +130,20 @@ impl Client {
         self.ask(&LayoutPlan { force: true }).await
     }
 
-    /// Commits the next layout, although a node that gains partitions may be down, unreachable or short of disk space.
+    /// Commits the next layout even if a node that gains partitions is down, unreachable or short of disk space.
     pub async fn force_layout(&self) -> Result<PlannedLayout, Error> {
         let (without, force) = (Vec::new(), true);
         self.ask(&LayoutCommit { without, force }).await
     }
 
-    /// Cancels the running layout change: the old owners keep the data. It is refused once reads may have switched to
-    /// the new owners, and while fewer than half of the old members reply.
+    /// Cancels the running layout change: the old owners keep the data. Cancelling is refused once reads may have
+    /// switched to the new owners, and while fewer than half of the old members reply.
     pub async fn cancel_layout(&self) -> Result<ClusterDescription, Error> {
         self.ask(&LayoutCancel {}).await
     }
 
-    /// Commits the next layout, which starts a rebalance. It is refused if a node that gains partitions is down,
-    /// unreachable for a peer, or short of disk space.
+    /// Commits the next layout, which starts a rebalance. The commit is refused if a node that gains partitions is
+    /// down, unreachable for a peer, or short of disk space.
     pub async fn commit_layout(&self) -> Result<PlannedLayout, Error> {
         self.ask(&LayoutCommit::default()).await
     }
@@ -156,7 +155,7 @@ impl Client {
         self.ask(&LayoutCommit { without, force }).await
     }
 
-    /// Sends any message, such as an extension's, to one of the nodes. The message may be retried, so handling it must
+    /// Sends any message, such as an extension's, to one of the nodes. The message may be retried, so its handler must
     /// be idempotent.
     pub async fn ask<M: Message>(&self, message: &M) -> Result<M::Reply, Error> {
         self.0.exchange().ask(message, self.0.time(None)).await

@@ -1,4 +1,4 @@
-//! Connector: a parameter, so that the client also runs in a simulated network.
+//! The connector, which is replaceable so that the client can also run in a simulated network.
 
 use std::io;
 
@@ -29,11 +29,11 @@ impl Connect for TcpConnect {
         let endpoint = endpoint.to_owned();
         Box::pin(async move {
             let stream = TcpStream::connect(endpoint).await?;
-            // Frames are joined before they are written, so a small packet is complete. With Nagle's
-            // algorithm it could wait 40 ms for an acknowledgement.
+            // Disable Nagle's algorithm, which could delay a small packet by 40 ms. The writer already combines queued
+            // frames into one write.
             stream.set_nodelay(true)?;
-            // With lingering, the kernel keeps sending the requests of a closed connection, so a write that was retried
-            // elsewhere may arrive a minute later (decision 66).
+            // Disable lingering, or the kernel would keep sending the requests of a closed connection, and a write
+            // already retried on another node could arrive a minute later (decision 66).
             stream.set_zero_linger()?;
             let (read, write) = stream.into_split();
             Ok(Streams {

@@ -26,7 +26,7 @@ pub enum ConnectionError {
     /// The node refused the connection.
     #[error("the node refused the connection: {refusal}")]
     Refused {
-        /// The reason.
+        /// Why the node refused the connection.
         refusal: RequestError,
     },
     /// The node closed the connection.
@@ -41,7 +41,7 @@ pub enum ConnectionError {
         /// The error of the operating system.
         source: io::Error,
     },
-    /// A request timed out, and the node sent nothing else either.
+    /// A request timed out, and the node sent no data at all on this connection meanwhile.
     #[error("the node has sent nothing for {quiet:?}")]
     Silent {
         /// Time without data from the node.
@@ -79,13 +79,13 @@ fn shown(unread: usize) -> String {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum BadAnswer {
-    /// Bytes that are not a frame, another version, or a frame over the limit.
+    /// The bytes are not a valid frame, have another protocol version, or exceed the frame size limit.
     #[error(transparent)]
     Frame(#[from] FrameError),
     /// A frame that is not a reply: nodes send no requests to clients, and no chunks.
     #[error("a frame with flags {:#06b} is not a reply", .flags.0)]
     NotAnAnswer {
-        /// The flags.
+        /// The flags of the frame.
         flags: Flags,
     },
     /// A reply to another kind of request.
@@ -96,7 +96,7 @@ pub enum BadAnswer {
         /// Kind in the reply.
         answered: Kind,
     },
-    /// A body that does not match its kind.
+    /// A reply whose body can't be decoded as its message kind.
     #[error(transparent)]
     Body(#[from] DecodeError),
     /// A batch with more or fewer outcomes than items.

@@ -12,9 +12,9 @@ use crate::options::{awaited, write_options};
 use crate::shared::Target;
 use crate::write_id;
 
-/// A delete; await it, or [`send`](Self::send) it.
+/// A delete request. Await it, or call [`send`](Self::send).
 ///
-/// It removes exactly the values that its context covers: a later value survives. In a last-writer-wins
+/// A delete removes exactly the values that its context covers: a value written later survives. In a last-writer-wins
 /// bucket, a delete with an empty context removes the current value.
 #[derive(Clone, Debug)]
 #[must_use = "nothing is deleted until it is awaited"]
@@ -42,8 +42,8 @@ impl Delete {
         }
     }
 
-    /// Sets the id of the delete: see [`Put::request_id`](crate::Put::request_id). Repeating a delete
-    /// with the same context is safe. Without a context, a late attempt removes values written since.
+    /// Sets the id of the delete: see [`Put::request_id`](crate::Put::request_id). Repeating a delete with the same
+    /// context is safe. Without a context, a late retry also removes values written after the first attempt.
     pub fn request_id(mut self, id: RequestId) -> Self {
         self.request_id = Some(id);
         self

@@ -13,7 +13,7 @@ use tokio::sync::Notify;
 #[derive(Debug)]
 pub(crate) struct Directory {
     epoch: u64,
-    /// Notified by replies from a newer epoch.
+    /// Notified when a reply carries a newer layout epoch than this routing table.
     outdated: Notify,
     partition_bits: u8,
     /// The preference list of each partition, as endpoint indexes.
@@ -58,14 +58,14 @@ impl Directory {
         }
     }
 
-    /// Records the epoch of a reply.
+    /// Records the layout epoch that a reply carried.
     pub(crate) fn observe(&self, epoch: u64) {
         if epoch > self.epoch {
             self.outdated.notify_one();
         }
     }
 
-    /// Waits for a reply from a newer epoch.
+    /// Waits until a reply carries a newer layout epoch than this routing table.
     pub(crate) async fn outdated(&self) {
         self.outdated.notified().await;
     }

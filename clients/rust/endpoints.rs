@@ -1,5 +1,5 @@
-//! Endpoints of a client: open connections, health and last failures, behind one lock that is only held for a
-//! look-up.
+//! A client's endpoints with their open connections, health and last failures. One lock guards this state, and is held
+//! only briefly.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -15,7 +15,7 @@ use crate::connection_error::ConnectionError;
 use crate::health::{Health, Rank};
 use crate::settings::Settings;
 
-/// How long requests wait after the last connection has ended: a node restarts in a second or two.
+/// How long requests wait for a reconnect after the last connection has ended: a node restarts in a second or two.
 const RESTART_TIME: Duration = Duration::from_secs(2);
 
 /// Maximum backoff of an endpoint while requests wait for a connection.
@@ -73,8 +73,8 @@ impl Endpoints {
         }
     }
 
-    /// Picks the connection for a request. Prefers, in this order, endpoints that are not down, that the request has
-    /// not tried (or tried longest ago), that are in the client's zone, that are healthier, and that own the key.
+    /// Picks the connection for a request. The criteria, in order: the endpoint is not down, the request has not tried
+    /// it (or tried it longest ago), it is in the client's zone, it is healthier, and it owns the key.
     pub(crate) fn best(&self, failed: &[Attempt], preferred: Preferred<'_>) -> Option<Link> {
         let now = self.now();
         let State {
@@ -93,8 +93,8 @@ impl Endpoints {
         let best = usable().map(rank).min()?;
         let equal = || usable().filter(|link| rank(link) == best);
         let count = equal().count().max(1);
-        // Each round starts one endpoint further: a program that alternates reads and writes would otherwise read from
-        // one node and write to the other.
+        // Each round-robin cycle starts one endpoint later. Otherwise a program that alternates reads and writes on two
+        // nodes would always read from one node and write to the other.
         let link = equal().nth((*turn + *turn / count) % count)?.clone();
         *turn = (*turn + 1) % (count * count);
         health.sent(link.endpoint, now);
@@ -125,8 +125,8 @@ impl Endpoints {
                 let cost = Duration::from_millis((*retry_after_ms).into());
                 health.failed(endpoint, sent, cost, now, entropy);
             }
-            // A closed connection is recorded once for all its requests. Other refusals are cheap, and most are caused
-            // by the request or the cluster, not the endpoint.
+            // These errors don't affect the endpoint's health. A closed connection is recorded once by `ended`; other
+            // refusals are cheap, and mostly caused by the request or the cluster.
             Err(_) => {}
         }
     }
@@ -158,19 +158,19 @@ impl Endpoints {
         state.health.failed(endpoint, began, cost, now, entropy);
     }
 
-    /// The endpoint in `among` to try next, and when.
+    /// Returns which endpoint in `among` to connect to next, and when.
     pub(crate) fn next_try(&self, among: &[usize]) -> (usize, Instant) {
         let (endpoint, time) = self.state().health.next_try(among);
         (endpoint, self.started + time.since(Moment::default()))
     }
 
-    /// Shortens the backoff of all endpoints, for requests that wait for a connection.
+    /// Shortens the backoff of all endpoints, because requests are waiting for a connection.
     pub(crate) fn hurry(&self) {
         self.state().health.hurry(HURRIED_PAUSE);
     }
 
-    /// Whether waiting for a connection is useless: every endpoint has failed after `since`, and a restart would have
-    /// finished by now.
+    /// Whether waiting for a connection is useless: every endpoint has failed after `since`, and a node restart would
+    /// have finished by now.
     pub(crate) fn are_away(&self, since: Moment) -> bool {
         let state = self.state();
         let mut causes = state.causes.iter();

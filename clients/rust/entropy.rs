@@ -12,7 +12,7 @@ use rand::{Rng, SeedableRng};
 pub(crate) struct SystemEntropy(StdRng);
 
 impl SystemEntropy {
-    /// Creates the generator; none if the operating system provides no seed.
+    /// Creates the generator; returns `None` if the operating system provides no seed.
     pub(crate) fn new() -> Option<Self> {
         StdRng::try_from_rng(&mut SysRng).ok().map(Self)
     }
@@ -32,12 +32,12 @@ impl SharedEntropy {
         Self(Mutex::new(source))
     }
 
-    /// Draws a unique id for a write, shared by its retries.
+    /// Generates a unique id for a write; all retries of the write use this id.
     pub(crate) fn request_id(&self) -> RequestId {
         RequestId::new(self.lock().next_u128())
     }
 
-    /// Draws a seed for one series of delays.
+    /// Generates a seed for the jitter of one request's backoff delays.
     pub(crate) fn seed(&self) -> u64 {
         self.lock().next_u64()
     }

@@ -10,25 +10,25 @@ use crate::connection_error::{BadAnswer, ConnectionError};
 
 /// Reason why a request failed, or why its outcome is unknown.
 ///
-/// The variant describes the last attempt; [`attempts`](Self::attempts) returns all attempts, and [`kind`](Self::kind)
-/// says what to do. Numbers are fields, so that no text has to be parsed. After a failed write,
-/// [`outcome_is_unknown`](Self::outcome_is_unknown) returns whether it may have been applied.
+/// The variant describes the request's last attempt. [`attempts`](Self::attempts) returns all attempts, and
+/// [`kind`](Self::kind) says what to do. Numbers are available as fields, so no text has to be parsed.
+/// [`outcome_is_unknown`](Self::outcome_is_unknown) returns whether a failed write may have been applied.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
     /// A node refused the request.
     #[error("{}", refused(.refusal, .attempts))]
     Refused {
-        /// The reason.
+        /// Why the node refused the request.
         refusal: RequestError,
-        /// All attempts.
+        /// All attempts of the request.
         attempts: Vec<Attempt>,
     },
 
-    /// No endpoint was reachable, or each connection broke, within deadline and retries.
+    /// Until the deadline or the retry limit, no endpoint was reachable or every connection broke.
     #[error("no node reachable after {}", Listed(.attempts))]
     Unreachable {
-        /// All attempts.
+        /// All attempts of the request.
         attempts: Vec<Attempt>,
     },
 
@@ -37,7 +37,7 @@ pub enum Error {
     TimedOut {
         /// Total time of all attempts.
         after: Duration,
-        /// All attempts.
+        /// All attempts of the request.
         attempts: Vec<Attempt>,
     },
 
@@ -46,16 +46,16 @@ pub enum Error {
     BadAnswer {
         /// The violation of the protocol.
         cause: BadAnswer,
-        /// All attempts.
+        /// All attempts of the request.
         attempts: Vec<Attempt>,
     },
 
-    /// The request is over the nodes' limit; it was not sent.
+    /// The request exceeds the nodes' size limit, and was not sent.
     #[error("a request of {len} bytes is over the nodes' limit of {limit}")]
     RequestTooLong {
         /// Length of the request.
         len: u64,
-        /// The limit.
+        /// The maximum length of a request.
         limit: u64,
     },
 
@@ -82,8 +82,8 @@ impl Error {
 
     /// Whether a write with this error may have been applied.
     ///
-    /// `false` guarantees that this request wrote nothing; an earlier one with the same request id may
-    /// have. After `true`, read the key or write again: at worst the value becomes a sibling of itself.
+    /// `false` guarantees that this request wrote nothing; an earlier request with the same id may have been applied.
+    /// After `true`, read the key or write again: at worst the value becomes a duplicate sibling.
     pub fn outcome_is_unknown(&self) -> bool {
         Attempt::any_in_doubt(self.attempts())
     }
@@ -92,7 +92,7 @@ impl Error {
     pub fn kind(&self) -> ErrorKind {
         match self {
             _ if self.outcome_is_unknown() => ErrorKind::OutcomeUnknown,
-            // A read, or a write that was not applied: the outcome is not in doubt.
+            // The request is a read, or a write that was not applied, so its outcome is known.
             Self::Refused { refusal, .. } if refusal.leaves_the_outcome_open() => ErrorKind::Retry,
             Self::Refused { refusal, .. } => refusal.kind(),
             Self::Unreachable { .. } | Self::TimedOut { .. } | Self::NoEntropy => ErrorKind::Retry,
@@ -101,7 +101,7 @@ impl Error {
         }
     }
 
-    /// The refusal of the node, if that ended the request.
+    /// The node's refusal, if a refusal ended the request.
     pub fn refusal(&self) -> Option<&RequestError> {
         match self {
             Self::Refused { refusal, .. } => Some(refusal),

@@ -1,4 +1,4 @@
-//! Request with all its attempts.
+//! Sends a request, and retries it until a reply or the deadline.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,7 +23,7 @@ use crate::route::Route;
 use crate::settings::Settings;
 use crate::time_limit::TimeLimit;
 
-/// Extra time of a planted bug that ignores the deadline.
+/// The time that a planted bug adds to a request's deadline.
 const FOR_EVER: Duration = Duration::from_secs(3_600);
 
 /// Sender of requests over the pool.
@@ -33,12 +33,12 @@ pub(crate) struct Exchange {
     pub(crate) settings: Arc<Settings>,
     /// The owners of keys, if the client follows the layout.
     directory: Option<Arc<Directory>>,
-    /// The tasks of the connections, which end with the last clone.
+    /// The tasks that run the connections. They end when the last clone of this `Exchange` is dropped.
     _tasks: Arc<JoinSet<()>>,
 }
 
 impl Exchange {
-    /// Opens the connections and waits for the first one.
+    /// Opens the connections and waits until the first is established.
     pub(crate) async fn open(settings: Settings) -> Result<Self, Error> {
         let settings = Arc::new(settings);
         let pool = Pool::new(settings.clone());
@@ -53,13 +53,13 @@ impl Exchange {
         })
     }
 
-    /// The same connections with the owners of keys.
+    /// Adds a routing table to these connections, so that requests go to the owners of their keys.
     pub(crate) fn directed_by(self, directory: Directory) -> Self {
         let directory = Some(Arc::new(directory));
         Self { directory, ..self }
     }
 
-    /// Waits until the owners of keys are unknown or outdated.
+    /// Waits until the routing table is missing or outdated.
     pub(crate) async fn outdated(&self) {
         if let Some(directory) = &self.directory {
             directory.outdated().await;
@@ -85,8 +85,8 @@ impl Exchange {
         Ok(reply)
     }
 
-    /// Like [`ask`](Self::ask), but also returns the route. `repeated` marks all attempts as repeated, if the
-    /// caller may have sent the message before. The endpoints in `owners` are preferred.
+    /// Like [`ask`](Self::ask), but also returns the history of attempts. Set `repeated` if the caller may have sent
+    /// the message before. The endpoints in `owners` are preferred.
     pub(crate) async fn ask_with_route<M: Message>(
         &self,
         message: &M,

@@ -13,7 +13,7 @@ use crate::error::Error;
 use crate::exchange::Exchange;
 use crate::time_limit::TimeLimit;
 
-/// Interval between polls of the layout, as in the paper.
+/// Interval between polls of the layout, as in the Dynamo paper.
 const LOOK_EVERY: Duration = Duration::from_secs(10);
 
 /// Minimum interval between polls: the polled node may not know the newest epoch yet.
@@ -37,7 +37,7 @@ impl Current {
     }
 }
 
-/// Polls the nodes for the layout, round-robin and forever. A reply from a newer epoch triggers an early poll.
+/// Polls the nodes round-robin for the layout, forever. A reply with a newer epoch triggers an early poll.
 pub(crate) async fn follow(current: Arc<Current>) {
     loop {
         match refreshed(&current.get()).await {
@@ -45,7 +45,7 @@ pub(crate) async fn follow(current: Arc<Current>) {
             Err(error) => debug!(%error, "could not fetch the layout from any node"),
         }
         sleep(LOOK_PAUSE).await;
-        // The timeout is the normal case.
+        // This wait normally times out, because the layout rarely changes.
         let _ = timeout(LOOK_EVERY - LOOK_PAUSE, current.get().outdated()).await;
     }
 }
@@ -69,8 +69,8 @@ async fn refreshed(exchange: &Exchange) -> Result<Exchange, Error> {
     Ok(next.directed_by(directory))
 }
 
-/// The given endpoints plus the members' endpoints. The given endpoints stay: they may be the only ones that this
-/// client can reach.
+/// The configured endpoints plus the members' endpoints. The configured endpoints are kept, since this client may be
+/// unable to reach the members' own addresses.
 fn with_members(given: &[Arc<str>], ring: &RingDescription) -> Vec<Arc<str>> {
     let mut endpoints = given.to_vec();
     for member in &ring.members {

@@ -10,7 +10,7 @@ use crate::object::{Context, Object};
 use crate::options::{awaited, read_options};
 use crate::shared::Target;
 
-/// A read; await it, or [`send`](Self::send) it.
+/// A read request. Await it, or call [`send`](Self::send).
 #[derive(Clone, Debug)]
 #[must_use = "nothing is read until it is awaited"]
 pub struct Get {
@@ -35,7 +35,7 @@ impl Get {
         }
     }
 
-    /// Sets the context of an earlier read or write: the context of the reply covers it too.
+    /// Sets the context of an earlier read or write. The reply's context then also covers that earlier context.
     pub fn context(mut self, context: impl Into<Context>) -> Self {
         self.context = context.into();
         self

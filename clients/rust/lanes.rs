@@ -1,6 +1,6 @@
-//! Lanes: each keeps one connection open, to one endpoint of its share.
+//! Lanes: a lane is a task that keeps one connection open, to one of the endpoints assigned to the lane.
 
-/// The endpoints of each lane. Together the lanes cover all; with few lanes each has several.
+/// Assigns all endpoints to lanes. With fewer lanes than endpoints, a lane gets several endpoints.
 pub(crate) fn shares(lanes: usize, endpoints: usize) -> impl Iterator<Item = Vec<usize>> {
     (0..lanes).map(move |lane| (lane % endpoints..endpoints).step_by(lanes).collect())
 }

@@ -58,8 +58,8 @@
 //! # Reads while all owners are down
 //!
 //! If only fallbacks reply and none of them has the key, a read fails with [`RequestError::NoOwnerReplied`], since the
-//! key may exist on its owners. With [`Get::notfound_ok`] the read returns no values and an empty context instead, so
-//! that a read-modify-write can continue. If the key does exist, that write becomes a sibling of its values.
+//! key may exist on its owners. With [`Get::notfound_ok`] the read returns no values and an empty context instead, so a
+//! read-modify-write can proceed. If the key exists, the new value becomes a sibling.
 //!
 //! # Left to the caller
 //!
@@ -70,8 +70,8 @@
 //!
 //! # Simulation
 //!
-//! Network and random numbers are parameters ([`ClientBuilder::connect`], [`ClientBuilder::entropy`]),
-//! and time is tokio's: the same seed gives the same run.
+//! The network and the random source are replaceable ([`ClientBuilder::connect`], [`ClientBuilder::entropy`]), and the
+//! client uses tokio's clock, so the same seed gives the same run.
 
 #![warn(missing_docs)]
 

@@ -10,7 +10,7 @@ use futures::stream::{BoxStream, StreamExt, try_unfold};
 use crate::error::Error;
 use crate::shared::Target;
 
-/// A listing, page by page: await [`page`](Self::page), or take [`pages`](Self::pages).
+/// A paged listing of a bucket's keys. Await [`page`](Self::page), or stream [`pages`](Self::pages).
 #[derive(Clone, Debug)]
 #[must_use = "nothing is listed until a page is awaited"]
 pub struct List {
@@ -52,7 +52,7 @@ impl List {
         }
     }
 
-    /// Sets the start: the `next` of an earlier page.
+    /// Sets the cursor to start from, which is the `next` field of an earlier page.
     pub fn cursor(mut self, cursor: impl Into<Bytes>) -> Self {
         self.cursor = cursor.into();
         self

@@ -6,8 +6,8 @@ use cartwheel_wire::version::Attributes;
 
 /// Opaque causal context of one key, issued by a cluster: a dotted version vector (Dynamo's vector clock).
 ///
-/// Reads and writes return a context; a write with it replaces the values that it covers. It can be
-/// stored as bytes and does not expire.
+/// Reads and writes return a context; a write with a context replaces the values that the context covers. A context can
+/// be stored as bytes and does not expire.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Context(Bytes);
 
@@ -43,7 +43,7 @@ impl From<&Context> for Context {
 pub struct Value {
     /// The bytes of the value.
     pub bytes: Bytes,
-    /// Content type and metadata, empty if written without.
+    /// Content type and metadata; empty if the value was written without any.
     pub attributes: Attributes,
 }
 
@@ -57,14 +57,14 @@ impl From<Sibling> for Value {
     }
 }
 
-/// Values of a key: none, one, or several that no known write has replaced.
+/// The values of a key: no value, one value, or several concurrent values (siblings).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Object {
     /// The siblings; none if the key does not exist.
     pub values: Vec<Value>,
-    /// Context that covers all values: a put with it replaces them.
+    /// Context that covers all returned values: a put with this context replaces them.
     pub context: Context,
-    /// True if only fallbacks replied: the values are only those written while the owners were down.
+    /// True if only fallbacks replied, so that `values` holds only writes made while the owners were down.
     pub from_fallbacks: bool,
     /// Explain events, if requested.
     pub explain: Option<Box<Explain>>,
@@ -103,8 +103,8 @@ pub struct Written {
     pub context: Context,
     /// Explain events, if requested.
     pub explain: Option<Box<Explain>>,
-    /// Whether an earlier attempt may have been applied too. That attempt is a separate version until both reach the
-    /// same replica.
+    /// Whether an earlier attempt of this write may have been applied too. The two attempts are separate versions until
+    /// both reach the same replica.
     pub in_doubt: bool,
 }
 

@@ -52,7 +52,7 @@ macro_rules! read_options {
 
         impl $builder {
             /// Accepts "not found" from fallbacks alone, with an empty context, so that a write can follow while all
-            /// owners are down. The key may exist: the write then becomes a sibling of its values.
+            /// owners are down. The key may exist: the new value then becomes a sibling of the existing values.
             pub fn notfound_ok(mut self) -> Self {
                 self.options.notfound_ok = true;
                 self

@@ -12,7 +12,7 @@ use crate::settings::Settings;
 #[derive(Debug)]
 pub(crate) struct Pauses {
     left: u32,
-    /// Created at the first pause: most requests need none.
+    /// The backoff delays, created at the first pause because most requests never pause.
     delays: Option<ExponentialBackoff>,
     settings: Arc<Settings>,
 }
@@ -30,13 +30,13 @@ impl Pauses {
         self.left == 0
     }
 
-    /// Takes a retry without a pause; none if no retry is left.
+    /// Uses up one retry, with a pause of zero. Returns `None` if no retry is left.
     pub(crate) fn none(&mut self) -> Option<Duration> {
         self.left = self.left.checked_sub(1)?;
         Some(Duration::ZERO)
     }
 
-    /// Takes a retry after a refusal, and returns its pause; none if there is to be no retry.
+    /// Uses up one retry after a refusal, and returns the pause before it; `None` if the request must not be retried.
     pub(crate) fn after(&mut self, refusal: &RequestError) -> Option<Duration> {
         if !refusal.is_worth_a_retry() {
             return None;
@@ -48,7 +48,7 @@ impl Pauses {
             .get_or_insert_with(|| growing(settings.entropy.seed()));
         let delay = delays.next().unwrap_or_default();
         match refusal {
-            // The jitter spreads the retries, which would be refused again if sent at once.
+            // Jitter spreads the retries: an overloaded node would refuse them again if all arrived together.
             RequestError::Overloaded { retry_after_ms } => {
                 Some(Duration::from_millis(u64::from(*retry_after_ms)) + delay)
             }

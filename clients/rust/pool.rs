@@ -1,4 +1,4 @@
-//! Connection pool: the tasks that keep connections open, and the choice of one for each request.
+//! Connection pool: the tasks that keep connections open, and the choice of a connection for each request.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -16,21 +16,21 @@ use crate::lanes;
 use crate::settings::Settings;
 use crate::time_limit::TimeLimit;
 
-/// The connections of a client. Each is kept open by the task of its lane.
+/// The connections of a client. Each connection has a task (its lane) that keeps it open.
 #[derive(Debug)]
 pub(crate) struct Pool {
     settings: Arc<Settings>,
     pub(crate) endpoints: Endpoints,
     /// Notified when a connection was opened, has ended, or could not be opened.
     changed: Notify,
-    /// Number of idle lanes, which connect again with the next request.
+    /// Number of lanes that have no connection and wait for the next request before they reconnect.
     idle: AtomicUsize,
     /// Notified by a request while lanes are idle, or while there is no connection.
     wanted: Notify,
 }
 
 impl Pool {
-    /// Creates the pool; [`start`](Self::start) connects it.
+    /// Creates the pool; [`start`](Self::start) opens the connections.
     pub(crate) fn new(settings: Arc<Settings>) -> Arc<Self> {
         Arc::new(Self {
             endpoints: Endpoints::new(&settings),
@@ -41,7 +41,7 @@ impl Pool {
         })
     }
 
-    /// Starts a task for each lane. The tasks end when the set is dropped.
+    /// Starts a task for each lane. The tasks end when the returned set is dropped.
     pub(crate) fn start(self: &Arc<Self>) -> JoinSet<()> {
         let mut tasks = JoinSet::new();
         let endpoints = self.settings.endpoints.len();
@@ -64,7 +64,7 @@ impl Pool {
         }
     }
 
-    /// Waits for the endpoint whose pause ends first. Requests may shorten the pause.
+    /// Waits until the first backoff pause among a lane's endpoints ends. Waiting requests may shorten the pause.
     async fn next_try(&self, lane: &[usize]) -> usize {
         loop {
             let mut wanted = std::pin::pin!(self.wanted.notified());
@@ -81,8 +81,8 @@ impl Pool {
         }
     }
 
-    /// Waits for a request. A node at its connection limit has closed this idle connection, and would
-    /// have to close another one if it was reopened at once.
+    /// Waits for a request before reconnecting. A node at its connection limit has closed this idle connection, and an
+    /// immediate reconnect would force the node to close another connection.
     async fn wait_for_request(&self) {
         let mut wanted = std::pin::pin!(self.wanted.notified());
         wanted.as_mut().enable();
@@ -93,7 +93,7 @@ impl Pool {
         self.idle.fetch_sub(1, Ordering::Relaxed);
     }
 
-    /// Opens a connection and runs it to its end.
+    /// Opens a connection and runs it until it ends.
     async fn connect(&self, endpoint: usize) -> Arc<ConnectionError> {
         let (connect, began) = (&*self.settings.connect, self.endpoints.now());
         let name = &self.settings.endpoints[endpoint];
@@ -124,10 +124,10 @@ impl Pool {
         cause
     }
 
-    /// The connection for a request with these failed attempts. A preferred endpoint wins among equally healthy ones.
+    /// Picks a connection for a request, given its failed attempts. Preferred endpoints win among equally healthy ones.
     ///
-    /// If no connection is open, waits until the deadline, or in a longer outage until every endpoint has failed once
-    /// more, and then returns the endpoints' failures.
+    /// If no connection is open, this method waits for one. It returns the endpoints' failures at the deadline, or, in
+    /// a longer outage, as soon as every endpoint has failed once more.
     pub(crate) async fn connection(
         &self,
         failed: &[Attempt],
@@ -169,7 +169,7 @@ impl Pool {
     async fn until<T>(&self, mut look: impl FnMut() -> Option<T>) -> T {
         loop {
             let mut changed = std::pin::pin!(self.changed.notified());
-            // Registered before the check, so that no change is missed.
+            // Register for notifications before the check, so that no change is missed.
             changed.as_mut().enable();
             if let Some(found) = look() {
                 return found;

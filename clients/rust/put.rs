@@ -12,9 +12,9 @@ use crate::options::{awaited, write_options};
 use crate::shared::Target;
 use crate::write_id;
 
-/// A write; await it, or [`send`](Self::send) it.
+/// A put request. Await it, or call [`send`](Self::send).
 ///
-/// Without a context it replaces nothing: existing values become its siblings.
+/// A put without a context replaces nothing: the new value becomes a sibling of the existing values.
 #[derive(Clone, Debug)]
 #[must_use = "nothing is written until it is awaited"]
 pub struct Put {
@@ -67,22 +67,21 @@ impl Put {
 
     /// Sets the id of the write. By default each request has a new id, shared by its retries only.
     ///
-    /// For callers with their own retries, also across their own restarts: draw an id with
-    /// [`Client::new_request_id`](crate::Client::new_request_id), store it with the data, and send the
-    /// same value with the same context and id, from any client and to any node, until you get a reply.
-    /// All attempts are one write: the value never becomes a sibling of itself, and replacing or
-    /// deleting the result of one attempt does so for all. A later attempt then changes nothing.
+    /// To retry a write yourself, even after your process restarts, get an id from
+    /// [`Client::new_request_id`](crate::Client::new_request_id) and store the id with the data. Send the same value,
+    /// context and id, from any client to any node, until you get a reply. All attempts count as one write, so they
+    /// create no duplicate siblings. Replacing or deleting the value of one attempt replaces or deletes it for all
+    /// attempts, and a later attempt changes nothing.
     ///
-    /// Retry a write within a minute of its first attempt: a third of the maximum write age
-    /// (`repair.max_write_age_ms`). A later attempt may count as a new write, and so may an attempt after the value was
-    /// replaced and 8 further writes followed. Its value then becomes a sibling of the newer values.
+    /// Retry a write within a minute of its first attempt, a third of the maximum write age
+    /// (`repair.max_write_age_ms`). A retry may count as a new write if it is later, or if the value was replaced and 8
+    /// further writes followed. The retried value then becomes a sibling of the newer values.
     ///
     /// In a last-writer-wins bucket, all retries of a request share one timestamp. A new request has a new timestamp,
-    /// even with the same id: at another node it may replace the writes made in between.
+    /// even with the same id: on another node the new request may replace the writes made in between.
     ///
-    /// An error covers only the attempts of its own request: if nothing was written
-    /// ([`Error::outcome_is_unknown`](crate::Error::outcome_is_unknown)), an earlier request with the
-    /// same id may still have been applied. Use the context of the latest reply.
+    /// An error describes only its own request: even if [`Error::outcome_is_unknown`](crate::Error::outcome_is_unknown)
+    /// is false, an earlier request with the same id may have been applied. Use the context of the latest reply.
     ///
     /// A write with the same id but another value, key or context is a separate write.
     pub fn request_id(mut self, id: RequestId) -> Self {
@@ -90,8 +89,8 @@ impl Put {
         self
     }
 
-    /// Declares this the first request with the given [`request_id`](Self::request_id). Otherwise each
-    /// attempt counts as a repeated one, which adds 8 bytes to the key's contexts.
+    /// Declares that no earlier request has used this [`request_id`](Self::request_id). Without this declaration every
+    /// attempt counts as a retry, which adds 8 bytes to the key's contexts.
     pub fn first_attempt(mut self) -> Self {
         self.first_attempt = true;
         self
@@ -123,7 +122,7 @@ impl Put {
     }
 }
 
-/// Attributes for the message, none if they are empty.
+/// Boxes the attributes for the put message; `None` if they are empty.
 pub(crate) fn boxed(attributes: Attributes) -> Option<Box<Attributes>> {
     (!attributes.is_empty()).then(|| Box::new(attributes))
 }

@@ -1,4 +1,4 @@
-//! Writes that a node asks to restamp. Only the client may restamp: only it knows that it still waits (decision 72).
+//! New timestamps for refused writes. Only the client may restamp, as only it knows the write is pending (decision 72).
 
 use bytes::Bytes;
 use cartwheel_wire::message::Message;
@@ -11,14 +11,14 @@ use crate::route::Route;
 use crate::time_limit::TimeLimit;
 use crate::write_clock::WriteClock;
 
-/// Restamps per write, which don't count as retries: one for `Outranked`, and some for nodes whose clocks differ.
+/// Maximum restamps per write, not counted as retries: one for `Outranked`, and the rest for clock skew between nodes.
 pub(crate) const RESTAMPS_MAX: u32 = 4;
 
 /// A put or a delete.
 pub(crate) trait Stamped {
     fn stamp_and_context(&mut self) -> (&mut Option<Issued>, &mut Bytes);
 
-    /// Restamps the write if the refusal asks for it. Returns false otherwise.
+    /// Gives the write a new timestamp if the node's refusal asks for one, and returns whether it did.
     fn restamp(&mut self, refusal: &RequestError, clock: &WriteClock) -> bool {
         let (Some(issued), own) = self.stamp_and_context() else {
             return false;
@@ -29,7 +29,7 @@ pub(crate) trait Stamped {
                 issued.stamp = clock.issue().map_or(issued.stamp, |new| new.stamp);
             }
             RequestError::Outranked { context, time_ms } => {
-                // The estimate of the cluster time may lag.
+                // The client's estimate of the cluster time may be too early, so update the estimate.
                 clock.observe(*time_ms);
                 (issued.is_final, *own) = (true, context.clone())
             }
@@ -52,7 +52,7 @@ impl Stamped for Delete {
 }
 
 impl Exchange {
-    /// Sends a write with its retries, and again with each new stamp that a node asks for.
+    /// Sends a write with retries, and resends the write with a new timestamp whenever a node asks for one.
     pub(crate) async fn write<M: Message + Stamped>(
         &self,
         mut message: M,

@@ -1,4 +1,4 @@
-//! The attempts that led to a reply.
+//! The history of attempts of a request that got a reply.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,19 +12,19 @@ use crate::error::Error;
 pub(crate) struct Route {
     /// The attempts that failed before the reply.
     pub(crate) failed: Vec<Attempt>,
-    /// The endpoint of the reply.
+    /// The endpoint that replied.
     pub(crate) endpoint: Arc<str>,
     /// How long the last attempt took.
     pub(crate) duration: Duration,
 }
 
 impl Route {
-    /// Whether an attempt before the reply may have been applied, too.
+    /// Whether an earlier, failed attempt of the write may have been applied too.
     pub(crate) fn is_in_doubt(&self) -> bool {
         Attempt::any_in_doubt(&self.failed)
     }
 
-    /// The last attempt, for a reply that turns out to be a failure.
+    /// Describes the request's last attempt as failed, when its reply turns out to be an error.
     pub(crate) fn last(&self, cause: AttemptError, in_doubt: bool) -> Attempt {
         Attempt {
             endpoint: self.endpoint.clone(),

@@ -8,10 +8,10 @@ use crate::connect::Connect;
 use crate::connection::Handshake;
 use crate::entropy::SharedEntropy;
 
-/// The settings of a client. Only its endpoints change, with the layout that it follows.
+/// The settings of a client. Only the endpoints change, when a client that follows the layout discovers members.
 #[derive(Clone)]
 pub(crate) struct Settings {
-    /// The endpoints that the program has given, in order.
+    /// The endpoints passed to the builder, in order.
     pub(crate) given: Vec<Arc<str>>,
     /// The given endpoints, plus the endpoints of discovered members.
     pub(crate) endpoints: Vec<Arc<str>>,

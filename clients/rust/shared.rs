@@ -20,7 +20,7 @@ pub struct Shared {
 }
 
 impl Shared {
-    /// Opens the connections and waits for the first one.
+    /// Opens the connections and waits until the first is established.
     pub async fn open(settings: Settings, follows_layout: bool) -> Result<Self, Error> {
         let current = Arc::new(Current::new(Exchange::open(settings).await?));
         let mut follower = JoinSet::new();

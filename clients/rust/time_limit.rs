@@ -11,7 +11,7 @@ pub(crate) struct TimeLimit {
     pub(crate) timeout: Duration,
 }
 
-/// Longest time that a frame can encode, seven weeks; much more would overflow the clock.
+/// The longest timeout that a frame can encode, seven weeks. A much longer timeout would overflow the clock.
 pub(crate) const TIMEOUT_MAX: Duration = Duration::from_millis(u32::MAX as u64);
 
 impl TimeLimit {
@@ -31,7 +31,7 @@ impl TimeLimit {
         self.began.elapsed()
     }
 
-    /// Whether there is time for another attempt after a pause.
+    /// Whether the request has time left for another attempt after this pause.
     pub(crate) fn allows(&self, pause: Duration) -> bool {
         Instant::now() + pause < self.deadline()
     }

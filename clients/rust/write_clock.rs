@@ -1,4 +1,4 @@
-//! The client's estimate of the time of the cluster, from which it stamps its writes (decision 72).
+//! The client's estimate of the cluster time, which supplies the timestamps of writes (decision 72).
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -6,7 +6,7 @@ use cartwheel_wire::time::WallTime;
 use cartwheel_wire::version::{Issued, Stamp};
 use tokio::time::Instant;
 
-/// The fractions of a millisecond in a stamp.
+/// The number of timestamp ticks per millisecond.
 const TICKS_PER_MS: u128 = 1 << 16;
 
 #[derive(Debug, Default)]
@@ -14,7 +14,7 @@ pub(crate) struct WriteClock(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
-    /// The last cluster time that a node reported, and when it arrived. The estimate is therefore never ahead.
+    /// The last cluster time that a node reported, and when it arrived. An estimate based on this time is never ahead.
     reading: Option<(Stamp, Instant)>,
     last: Stamp,
 }
@@ -28,13 +28,13 @@ impl WriteClock {
         }
     }
 
-    /// Records the cluster time after a refused stamp: the next stamp may be below the last.
+    /// Resets the estimate after a node has refused a timestamp. The next timestamp may be lower than the previous one.
     pub(crate) fn correct(&self, time_ms: u64) {
         self.observe(time_ms);
         self.state().last = Stamp::ZERO;
     }
 
-    /// A stamp above those of this client's earlier writes.
+    /// Issues a timestamp that is higher than the timestamps of this client's earlier writes.
     pub(crate) fn issue(&self) -> Option<Issued> {
         let mut state = self.state();
         let (Stamp(then), at) = state.reading?;

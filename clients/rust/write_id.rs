@@ -1,14 +1,14 @@
 //! Request id of a write.
 //!
-//! By default it is random. An id set by the caller is hashed with the write: attempts with the same
-//! bytes have the same id, and reusing an id for another write by mistake does no harm.
+//! A request id is random by default. An id set by the caller is hashed together with the write's content, so retries
+//! of a write get the same id, and reusing an id for another write by mistake does no harm.
 
 use cartwheel_wire::failpoints::{self, PlantedBug};
 use cartwheel_wire::message::client::{Delete, Put};
 use cartwheel_wire::version::{Attributes, RequestId};
 use xxhash_rust::xxh3::Xxh3;
 
-/// The id of a put for the caller's id `given`.
+/// Derives a put's request id from the put's content and the caller's id `given`.
 pub(crate) fn of_put(given: RequestId, put: &Put) -> RequestId {
     let mut parts = vec![put.bucket.as_bytes(), &put.key, &put.context, &put.value];
     let attributes = put.attributes.as_deref();
@@ -16,7 +16,7 @@ pub(crate) fn of_put(given: RequestId, put: &Put) -> RequestId {
     hashed(given, &parts)
 }
 
-/// The id of a delete for the caller's id `given`.
+/// Derives a delete's request id from the delete's content and the caller's id `given`.
 pub(crate) fn of_delete(given: RequestId, delete: &Delete) -> RequestId {
     let parts = [delete.bucket.as_bytes(), &delete.key, &delete.context];
     hashed(given, &parts)
@@ -35,7 +35,7 @@ fn hashed(given: RequestId, parts: &[&[u8]]) -> RequestId {
     let mut hasher = Xxh3::new();
     hasher.update(&given.0);
     for part in parts {
-        // The length separates the parts: without it "ab" + "c" would equal "a" + "bc".
+        // Hash each part's length too, or "ab" + "c" would have the same hash as "a" + "bc".
         hasher.update(&(part.len() as u64).to_be_bytes());
         hasher.update(part);
     }

@@ -7,12 +7,12 @@ use std::net::{IpAddr, Ipv6Addr};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ClientAddress(IpAddr);
 
-/// The upper 64 bits.
+/// The mask for the upper 64 bits of an IPv6 address.
 const NETWORK: u128 = !0 << 64;
 
 impl From<IpAddr> for ClientAddress {
     fn from(address: IpAddr) -> Self {
-        // A socket for both families reports IPv4 clients as ::ffff:a.b.c.d.
+        // A dual-stack socket reports IPv4 clients as ::ffff:a.b.c.d.
         Self(match address.to_canonical() {
             IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() & NETWORK).into(),
             address => address,

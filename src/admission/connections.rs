@@ -10,7 +10,7 @@
 //!                     or is refused if there is none
 //! ```
 //!
-//! So an address with fewer connections than another is always admitted.
+//! A client address with fewer connections than another address is therefore always admitted.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -26,7 +26,7 @@ pub struct ConnectionLimits {
     pub idle_timeout: Duration,
 }
 
-/// A connection in the table, shared with the tasks that serve it: requests never lock the table.
+/// A connection in the table. The tasks that serve the connection share this state, so requests never lock the table.
 pub trait Connection {
     fn activity(&self, now: Moment) -> Activity;
 }
@@ -41,7 +41,7 @@ impl<C: Connection> Connection for Arc<C> {
 pub enum Activity {
     /// The handshake is not complete.
     Silent,
-    /// Nothing has been in flight since this moment.
+    /// No request has been in flight since this moment.
     Idle(Moment),
     /// A request is in flight, or a reply is unread.
     Busy,
@@ -53,9 +53,9 @@ pub struct ConnectionId(u64);
 
 #[derive(Debug, PartialEq, Eq)]
 pub struct Admitted<C> {
-    /// Its id, for [`Connections::remove`].
+    /// The connection's id, for [`Connections::remove`].
     pub id: ConnectionId,
-    /// The evicted connection; the caller closes it.
+    /// The evicted connection; the caller must close it.
     pub replaced: Option<C>,
 }
 
@@ -65,8 +65,8 @@ pub struct Connections<C> {
     limits: ConnectionLimits,
     next: u64,
     entries: BTreeMap<ConnectionId, Entry<C>>,
-    /// The connections of each address in eviction order, as of the last check. Connections only move back in this
-    /// order, so only the first needs a new check.
+    /// The connections of each address in eviction order, as of the last check. Activity only moves a connection
+    /// towards the end of its queue, so only the first connection has to be checked again.
     queues: BTreeMap<ClientAddress, BTreeSet<Rank>>,
 }
 
@@ -77,7 +77,7 @@ struct Entry<C> {
     connection: C,
 }
 
-/// The eviction order: connections before their handshake first, then by last activity.
+/// The eviction order: connections without a handshake come first, followed by the least recently active.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
     identified: bool,
@@ -95,7 +95,7 @@ impl<C: Connection> Connections<C> {
         }
     }
 
-    /// Admits a new connection, replacing another if the table is full. Returns `None` if it is refused.
+    /// Admits a new connection, evicting another if the table is full. Returns `None` if the new one is refused.
     pub fn admit(
         &mut self,
         address: ClientAddress,
@@ -124,7 +124,7 @@ impl<C: Connection> Connections<C> {
         Some(Admitted { id, replaced })
     }
 
-    /// Removes an ended connection. Returns `None` if it was replaced before.
+    /// Removes an ended connection. Returns `None` if the connection was already evicted.
     pub fn remove(&mut self, id: ConnectionId) -> Option<C> {
         let entry = self.entries.remove(&id)?;
         if let Some(queue) = self.queues.get_mut(&entry.address) {
@@ -168,8 +168,8 @@ impl<C: Connection> Connections<C> {
         self.entries.is_empty()
     }
 
-    /// The connection to evict for a new one of this address. The new one counts already: two addresses with equal
-    /// counts would otherwise evict each other's busy connections in turn.
+    /// Chooses the connection to evict for a new connection from `newcomer`. The new connection is included in its
+    /// address's count, or two addresses with equal counts would keep evicting each other's busy connections.
     fn victim(&mut self, newcomer: ClientAddress, now: Moment) -> Option<ConnectionId> {
         let own = self.of(newcomer) + 1;
         let most = self.queues.values().map(BTreeSet::len).max()?.max(own);
@@ -190,8 +190,8 @@ impl<C: Connection> Connections<C> {
         }
     }
 
-    /// The first connection of an address that is not busy. Busy ones move to the end of the queue, so
-    /// that the next search does not begin with them.
+    /// The first non-busy connection of an address. Busy connections move to the end of the queue, so that the next
+    /// search does not begin with them.
     fn longest_idle(&mut self, address: ClientAddress, now: Moment) -> Option<Rank> {
         let queue = self.queues.get_mut(&address)?;
         let mut busy = Vec::new();
@@ -219,7 +219,7 @@ impl<C: Connection> Connections<C> {
 }
 
 impl Rank {
-    /// The rank after the connection's current activity.
+    /// The connection's eviction rank, updated for its current activity.
     fn after(self, activity: Activity, now: Moment) -> Self {
         let (identified, active) = match activity {
             Activity::Silent => (false, self.active),

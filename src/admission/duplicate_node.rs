@@ -1,9 +1,9 @@
 //! Detection of duplicate nodes: two live processes with one node id (the same configuration with an empty or a copied
-//! data directory). The process that replies at the member's address is the node; any other is refused.
+//! data directory). The process that replies at the member's address counts as the node; any other process is refused.
 //!
-//! An admitted duplicate would count as the first: reads at the first would miss writes that only the
-//! duplicate has acknowledged. Only a probe shows whether the first is alive: a restarted process is a
-//! new incarnation too, and its peers may not have noticed the end of the old one.
+//! An admitted duplicate would count for quorums as the original node, so reads from the original would miss writes
+//! that only the duplicate has acknowledged. Only a probe shows whether the original is alive: a restarted process also
+//! has a new incarnation id, and its peers may not have noticed that the old process has ended.
 
 use crate::failpoints::{self, PlantedBug};
 use crate::node::IncarnationId;
@@ -12,13 +12,13 @@ use crate::node::IncarnationId;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Admission {
     Admit,
-    /// Another incarnation was connected at the member's address. Probe it first: a reply refuses the
-    /// handshake. Without a reply close its link, so that the next process at the address decides.
+    /// Another incarnation is connected at the member's address, and must be probed first. If that incarnation replies,
+    /// refuse the handshake. Otherwise close the link, so that the next process at the address counts as the node.
     ProbeCurrent,
 }
 
-/// Decides on an incarnation's handshake. `at_address` is the incarnation last seen at the member's
-/// address, if the link there is up.
+/// Decides on an incarnation's handshake. `at_address` is the incarnation last seen at the member's address, if the
+/// link to that address is up.
 pub fn admission(arriving: IncarnationId, at_address: Option<IncarnationId>) -> Admission {
     match at_address {
         _ if failpoints::is_planted(PlantedBug::AdmitTheSecond) => Admission::Admit,

@@ -1,30 +1,30 @@
-//! The division of a process's open files between connections and store: a store that can't open its
-//! next file has failed.
+//! Divides the open-file limit of the process between connections and the store. The store needs a guaranteed share,
+//! because the store fails if a file can't be opened.
 
 use crate::limits::{CONNECTIONS_CLOSING_MAX, LINKS_PER_PEER_MAX};
 
-/// The consumers of files in a node.
+/// The parts of a node that need file descriptors.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FileNeeds {
     /// Client connections, as configured.
     pub connections_max: u32,
-    /// Members of the cluster, this one included.
+    /// The number of cluster members, including this node.
     pub members: usize,
-    /// Shards, each with an event loop.
+    /// The number of shards, each of which has an event loop.
     pub shards: u16,
 }
 
 /// The division of the open-file limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FileBudget {
-    /// For client connections: as configured, or fewer.
+    /// File descriptors for client connections: the configured number, or fewer.
     pub connections: u32,
     pub store: u64,
-    /// For links to other nodes, event loops, listeners and logs.
+    /// File descriptors for links to other nodes, event loops, listeners and logs.
     pub node: u64,
 }
 
-/// A limit too low for a single client.
+/// The open-file limit is too low for even one client connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the limit of {limit} open files is too low; raise it to at least {needed}")]
 pub struct TooFewFiles {
@@ -37,22 +37,22 @@ pub struct TooFewFiles {
 /// Standard streams, listeners, locks, logs, and temporary files of libraries.
 const OTHER_FILES: u64 = 64;
 
-/// An event loop has a poll, a wake-up and a timer.
+/// An event loop needs three file descriptors: for polling, for wake-ups, and for a timer.
 const FILES_PER_SHARD: u64 = 3;
 
-/// The least share of the store: the files of a few gigabytes, and those of a compaction.
+/// The fewest files that the store gets: enough for a few gigabytes of data and one compaction.
 const STORE_FILES_MIN: u64 = 128;
 
-/// The files of a terabyte, at 64 MiB each: with this many the store keeps all of them open.
+/// Enough files of 64 MiB for a terabyte of data. With this many descriptors, the store keeps all its files open.
 pub const STORE_FILES_AMPLE: u64 = 16 * 1024;
 
 impl FileNeeds {
-    /// The limit that satisfies all needs.
+    /// The open-file limit that is enough for all connections and the store.
     pub fn ample(&self) -> u64 {
         self.node() + u64::from(self.connections_max) + STORE_FILES_AMPLE
     }
 
-    /// Divides a limit. If it is too low for all, the store gets a quarter of it and clients the rest.
+    /// Divides an open-file limit. If the limit is too low for all, the store gets a quarter and clients get the rest.
     pub fn divide(&self, limit: u64) -> Result<FileBudget, TooFewFiles> {
         let node = self.node();
         let store_min = STORE_FILES_MIN.max(limit / 4);
@@ -71,8 +71,8 @@ impl FileNeeds {
         })
     }
 
-    /// Each peer has as many links to this node as this node has to it, and twice as many while a broken
-    /// one is not yet detected.
+    /// The files for links, event loops, listeners and logs. Each peer has as many incoming links as outgoing links,
+    /// and twice as many while broken links are not yet detected.
     fn node(&self) -> u64 {
         let links = self.members.saturating_sub(1) as u64 * u64::from(LINKS_PER_PEER_MAX) * 4;
         let closing = 2 * CONNECTIONS_CLOSING_MAX as u64;

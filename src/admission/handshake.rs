@@ -15,12 +15,12 @@ use crate::node::{ClusterId, NodeId};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ListenerKind {
     Client,
-    /// For nodes.
+    /// The listener for other nodes.
     Bridge,
 }
 
 impl ListenerKind {
-    /// The name of its setting in the section `listen`.
+    /// The name of the listener's setting in the section `listen`.
     pub fn name(self) -> &'static str {
         match self {
             Self::Client => "client",
@@ -41,8 +41,8 @@ pub struct HandshakeCheck<'a> {
     pub settings: &'a FixedSettings,
 }
 
-/// Whether a node was force-removed and must stop: under its old layout it would acknowledge writes that no member
-/// gets, and resurrect deleted values. A removed node is still admitted while the layout lists it.
+/// Whether a node was force-removed and must stop: under its old layout the node would acknowledge writes that no
+/// member gets, and resurrect deleted values. A removed node is still admitted while the layout lists the node.
 pub fn is_shut_out(node: NodeId, layout: &Layout, members: &MemberList) -> bool {
     let is_removed = layout.member(node).is_none() && members.is_lost(node);
     (is_removed || layout.lineage().has_lost(node))
@@ -50,7 +50,7 @@ pub fn is_shut_out(node: NodeId, layout: &Layout, members: &MemberList) -> bool 
 }
 
 impl HandshakeCheck<'_> {
-    /// Returns the sender of a valid `Hello` and the protocol version, or the error that refuses it.
+    /// Returns the sender of a valid `Hello` and the protocol version, or the error to reply with.
     pub fn check(
         &self,
         first: &Frame,
@@ -95,8 +95,8 @@ impl HandshakeCheck<'_> {
         })
     }
 
-    /// Clients need not name a cluster. Nodes must: one without it could merge records of another
-    /// cluster.
+    /// Checks the cluster id in a `Hello`. Clients may omit the id. Nodes must send the id, or a node could merge
+    /// records from another cluster.
     fn check_named(&self, cluster: Option<&[u8]>) -> Result<(), RequestError> {
         match cluster {
             Some(_) => Ok(()),
@@ -119,7 +119,7 @@ impl HandshakeCheck<'_> {
         Ok(())
     }
 
-    /// The error at the wrong listener, with the address of the right one.
+    /// The error for a connection to the wrong listener. The error names the address of the right listener.
     fn wrong_listener(&self, listener_kind: ListenerKind) -> RequestError {
         let own = self.members.get(self.node);
         let own = own.and_then(|own| own.published.as_ref());

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use crate::time::Moment;
 
-/// The least time between two lines.
+/// The minimum interval between two log lines.
 const INTERVAL: Duration = Duration::from_secs(60);
 
-/// The counts since the last line.
+/// The counts since the last log line.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Summary {
     /// Connections that were evicted.

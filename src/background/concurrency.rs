@@ -1,19 +1,18 @@
-//! The concurrency limit of background deliveries, which keeps them from slowing client requests.
+//! The limit on concurrent background deliveries. The limit keeps deliveries from slowing client requests.
 //!
-//! As in Dynamo (section 6.5), the limit follows the latency of client requests: it rises by a step while few requests
-//! are slow, and is halved once too many are.
-//! This rule finds a fair share of an unknown capacity (Chiu and Jain, "Analysis of the increase and
-//! decrease algorithms for congestion avoidance in computer networks", 1989).
+//! As in Dynamo (section 6.5), the limit follows the latency of client requests: the limit rises by a step while few
+//! requests are slow, and is halved once too many are slow. This rule finds a fair share of an unknown capacity (Chiu
+//! and Jain, "Analysis of the increase and decrease algorithms for congestion avoidance in computer networks", 1989).
 
 use crate::limits::HANDOFFS_MAX;
 
-/// One in this many requests may be slow: the controller watches the 98th percentile.
+/// One in this many client requests may be slow, so the limit follows the 98th percentile of latency.
 const REQUESTS_PER_SLOW_ONE: u64 = 50;
 
 /// One in this many deliveries may fail: more failures mean that the owner is overloaded or out of credits.
 const DELIVERIES_PER_FAILURE: u64 = 4;
 
-/// The initial limit, and its increase after each pull without slow requests.
+/// The initial limit, and the amount by which the limit rises after a pull during which no client request was slow.
 const STEP: u16 = HANDOFFS_MAX / 16;
 
 /// Counts of client requests since the node's start.
@@ -25,12 +24,12 @@ pub struct ClientLoad {
     pub slow: u64,
 }
 
-/// The last count of a peer's client requests.
+/// The last counts of answered and slow client requests that a peer has reported.
 #[derive(Debug, Default)]
 pub struct RemoteLoad(Option<(u64, u64)>);
 
 impl RemoteLoad {
-    /// Takes the peer's answered and slow requests since its start. Returns the increase since the last call.
+    /// Stores the peer's totals of answered and slow client requests. Returns their increase since the last call.
     pub fn observe(&mut self, (answered, slow): (u64, u64)) -> ClientLoad {
         let before = self.0.replace((answered, slow)).unwrap_or((answered, slow));
         ClientLoad {
@@ -55,7 +54,7 @@ pub struct ConcurrencyLimit {
     at_once: u16,
     /// Whether the last pull slowed client requests.
     is_yielding: bool,
-    /// The request counts at the last pull.
+    /// The counts of client requests at the end of the last pull.
     seen: ClientLoad,
 }
 
@@ -80,7 +79,7 @@ impl ConcurrencyLimit {
         self.is_yielding
     }
 
-    /// Adjusts the limit to the outcome of a batch, and the client request counts at its end.
+    /// Adjusts the limit, given the outcome of a batch of deliveries and the client request counts after the batch.
     pub fn observe(&mut self, outcome: Delivered, requests: ClientLoad) {
         let seen = std::mem::replace(&mut self.seen, requests);
         let answered = requests.answered.saturating_sub(seen.answered);

@@ -6,15 +6,15 @@ use std::time::Duration;
 use super::{ClientLoad, Rate, StepReport, Throttle};
 use crate::time::Moment;
 
-/// After this long without a step the throttle resets, and assumes client load until it measures none.
+/// After a job is idle for this long, its throttle resets and assumes client load until it measures otherwise.
 const IDLE_AFTER: Duration = Duration::from_secs(5);
 
 /// The progress that a job reports of its current task.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct JobProgress {
-    /// Records that are done. The scheduler adds the records of each step.
+    /// The number of records processed so far. The scheduler adds the records of each step.
     pub done: u64,
-    /// Zero if unknown.
+    /// The number of records in the whole task; zero if unknown.
     pub total: u64,
 }
 
@@ -29,7 +29,7 @@ pub(super) struct Job {
     remote: ClientLoad,
     last_step: Option<Moment>,
     delay: Duration,
-    /// The bytes that the rate limit had not paid off at the last step (a leaky bucket).
+    /// The level of the rate limit's leaky bucket at the job's last step, in bytes.
     debt: u64,
 }
 
@@ -40,7 +40,7 @@ impl Job {
         delay.saturating_sub(self.idle_for(now))
     }
 
-    /// Whether the rate limit blocks the job, and not only the delay under client load.
+    /// Whether the job waits for its rate limit, as opposed to only the delay under client load.
     pub(super) fn is_limited(&self, limit: Option<NonZeroU64>, now: Moment) -> bool {
         self.time_to_pay(limit) > self.idle_for(now)
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::time::Moment;
 
-/// The window of the average: it spans a few pulls of an owner.
+/// The time over which the rate is averaged: long enough to span a few pulls of an owner.
 const WINDOW: Duration = Duration::from_secs(10);
 
 /// Deliveries within this time are counted together.
@@ -14,7 +14,7 @@ const SLOT: Duration = Duration::from_secs(1);
 /// The deliveries of the last ten seconds.
 #[derive(Clone, Debug, Default)]
 pub struct Rate {
-    /// The start of each second that had deliveries, and their number.
+    /// For each second with deliveries: the start of the second, and the number of deliveries.
     slots: VecDeque<(Moment, u64)>,
 }
 

@@ -13,22 +13,22 @@ use super::{ClientLoad, JobProgress, JobSettings, StepReport};
 use crate::message::client::{JobDescription, JobKind, JobState};
 use crate::time::Moment;
 
-/// Concurrent steps of all jobs of a node.
+/// The most steps that the background jobs of a node may run at the same time.
 const STEPS_MAX: usize = 4;
 const STEPS_MAX_UNDER_LOAD: usize = 2;
 
-/// A longer step is waiting for a slow peer, and frees its slot for other jobs. This is also the longest time until the
-/// scheduler notices changed settings.
+/// A step that runs longer than this is assumed to wait for a slow peer, and frees its slot for other jobs. The
+/// scheduler also notices changed settings within this time.
 const OVERDUE_AFTER: Duration = Duration::from_millis(250);
 
 /// A job counts as running for this long after a step.
 const RUNNING_FOR: Duration = Duration::from_secs(1);
 
-/// The permission for one step.
+/// The scheduler's permission for a job to run one step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Grant {
     pub step: u64,
-    /// The records or leaves of the step, at least one.
+    /// The number of records or Merkle leaves that the step may process; at least one.
     pub size: u16,
     /// The deliveries that the step may have in flight, at least one.
     pub concurrency: u16,
@@ -47,7 +47,7 @@ pub struct Scheduler<W> {
     settings: JobSettings,
     scrub_limit: Option<NonZeroU64>,
     jobs: [Job; JobKind::ALL.len()],
-    /// By priority, then by arrival.
+    /// The waiting jobs, ordered by priority and then by arrival.
     waiting: BTreeMap<(JobKind, u64), W>,
     running: BTreeMap<u64, (JobKind, Moment)>,
     steps: u64,
@@ -86,7 +86,7 @@ impl<W> Scheduler<W> {
         self.running.clear();
     }
 
-    /// The next request to answer.
+    /// The next waiting job that gets an answer: a grant, or a refusal because the job is paused.
     pub fn next(&mut self, now: Moment) -> Option<(W, Result<Grant, Paused>)> {
         let has_slot = self.has_slot(now);
         let is_due = |(kind, _): &&(JobKind, u64)| {
@@ -122,7 +122,7 @@ impl<W> Scheduler<W> {
         }
     }
 
-    /// Ends a step; without a report it has moved no records. `local` counts the client requests of this node.
+    /// Ends a step. A step without a report has moved no records. `local` counts the client requests of this node.
     pub fn finish(
         &mut self,
         step: u64,

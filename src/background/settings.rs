@@ -7,14 +7,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::message::client::{JobChange, JobKind, JobsChange};
 
-/// Has entries only for kinds that differ from the default.
+/// The settings by kind of job. A kind with the default settings has no entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JobSettings(BTreeMap<JobKind, JobSetting>);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JobSetting {
     pub is_paused: bool,
-    /// Bytes per second on each node.
+    /// The rate limit of the job on each node, in bytes per second.
     pub limit: Option<NonZeroU64>,
 }
 

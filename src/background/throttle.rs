@@ -1,4 +1,4 @@
-//! The step size and delay of a background job, so that client requests hardly wait for it (decision 60).
+//! The step size and delay of a background job, chosen so that the job barely delays client requests (decision 60).
 //!
 //! A step has a fixed cost (a round trip and a sync, like a client's write) and a cost for its records. Under client
 //! load the throttle keeps the cost of the records below the fixed cost. Small probes measure the fixed cost, as in BBR
@@ -9,29 +9,29 @@ use std::time::Duration;
 use super::{ClientLoad, ConcurrencyLimit, Delivered};
 use crate::time::Moment;
 
-/// One in this many steps is a probe.
+/// One in this many steps is a probe: a minimal step that measures the fixed cost.
 const STEPS_PER_PROBE: u64 = 16;
 
 /// The size of a probe, and of the smallest step.
 const PROBE: f64 = 1.0;
 
-/// Slow requests alone shrink no step below this size: distance may be their cause, and a transfer has to finish.
+/// Slow client requests alone never shrink a step below this size: they may be due to distance, and transfers must end.
 const BOUND_MIN: u16 = 16;
 
-/// A step with at most this many records never counts as too long. Where most leaves are empty a probe syncs nothing,
-/// so any step that syncs would seem too long.
+/// A step with at most this many records never counts as too long. If most Merkle leaves are empty, a probe writes
+/// nothing to disk, and any step that syncs the disk would seem too long by comparison.
 const RECORDS_MIN: u64 = 16;
 
-/// The factor by which the size changes with each step.
+/// The factor by which the step size grows or shrinks after each step.
 const GAIN: f64 = 1.1;
 
-/// Lets a fixed cost of zero, measured with a coarse clock, rise again.
+/// The least rise of the estimated fixed cost, so that an estimate of zero (from a coarse clock) can grow again.
 const RISE_MIN: Duration = Duration::from_micros(100);
 
-/// The longest delay with a delay factor of 1. A longer step has mostly waited for I/O, which costs clients nothing.
+/// The longest delay at a delay factor of 1. A step that took longer mostly waited for I/O, which slows no client.
 const DELAY_MAX: Duration = Duration::from_millis(2);
 
-/// This many requests within `WINDOW` count as client load. A health check alone throttles nothing.
+/// This many client requests within `WINDOW` count as client load, so health checks alone throttle no job.
 const WINDOW_REQUESTS: u64 = 10;
 const WINDOW: Duration = Duration::from_millis(250);
 
@@ -53,13 +53,13 @@ pub struct StepReport {
 /// Controls the size of a job's steps, and the delay between them.
 #[derive(Debug)]
 pub struct Throttle {
-    /// The upper bound of the size, which slow requests and failed deliveries lower.
+    /// The upper bound of the step size. Slow client requests and failed deliveries lower the bound.
     bound: ConcurrencyLimit,
     size: f64,
     steps: u64,
     /// The smoothed duration of a probe: the fixed cost of a step.
     fixed: Option<Duration>,
-    /// The start of the window, and the request count at that time.
+    /// The start of the window in which client load is measured, and the count of client requests at that time.
     window: Option<(Moment, u64)>,
     is_under_load: bool,
 }
@@ -79,7 +79,7 @@ impl Default for Throttle {
 }
 
 impl Throttle {
-    /// The records or leaves of the next step, at least one.
+    /// The number of records or Merkle leaves for the next step; at least one.
     pub fn at_once(&self) -> u16 {
         let size = if self.is_probe() { PROBE } else { self.size };
         match self.is_under_load {
@@ -93,7 +93,7 @@ impl Throttle {
         self.bound.is_yielding()
     }
 
-    /// The deliveries in flight, by feedback from slow client requests.
+    /// The number of deliveries that may be in flight. Slow client requests lower this number.
     pub fn concurrency(&self) -> u16 {
         self.bound.at_once()
     }
@@ -102,7 +102,7 @@ impl Throttle {
         self.is_under_load
     }
 
-    /// Takes a step that has just ended, and the client requests until now. Returns the delay before the next step.
+    /// Adjusts the throttle to a finished step and the client request counts. Returns the delay before the next step.
     #[must_use]
     pub fn observe(
         &mut self,
@@ -133,7 +133,7 @@ impl Throttle {
     fn resize(&mut self, took: Duration, records: u64) {
         match (self.is_probe(), self.fixed) {
             (true, None) => self.fixed = Some(took),
-            // One stall of the disk must not allow long steps.
+            // A single probe that hit a disk stall must not raise the fixed cost enough to allow long steps.
             (true, Some(fixed)) => {
                 self.fixed = Some((fixed * 7 + took.min(fixed * 2 + RISE_MIN)) / 8)
             }

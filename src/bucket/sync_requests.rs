@@ -1,15 +1,15 @@
 //! Scheduling of requests for the buckets of a peer.
 //!
-//! A member that missed a new bucket gets it from any peer that has it. It requests the buckets
-//! of a peer when their link comes up, and when the peer sends a request for an unknown bucket. Such
-//! triggers may come with every request, so only one request for buckets is in flight per peer. A
-//! trigger during it causes one more, since the reply in flight may be outdated.
+//! A node that missed the creation of a bucket fetches the bucket from a peer. A node asks for a peer's buckets when
+//! the link to the peer comes up, and when the peer sends a request for an unknown bucket. Every request could trigger
+//! a fetch, so only one fetch per peer is in flight. A trigger during a fetch causes one more fetch afterwards, since
+//! the reply in flight may be outdated.
 
 use std::collections::BTreeMap;
 
 use crate::node::NodeId;
 
-/// Requests for buckets in flight, by peer; `true` if another has to follow.
+/// The peers with a request for buckets in flight; `true` if another request has to follow.
 #[derive(Clone, Debug, Default)]
 pub struct SyncRequests {
     in_flight: BTreeMap<NodeId, bool>,
@@ -22,7 +22,7 @@ pub enum SyncOutcome {
     Synced,
     /// The peer is up and did not reply.
     Failed,
-    /// The link is down. The next request follows when it is up.
+    /// The link to the peer is down. The next request is sent when the link comes up.
     Unreachable,
 }
 
@@ -41,7 +41,7 @@ impl SyncRequests {
         }
     }
 
-    /// Records the end of a request. Returns whether to send another, a little later.
+    /// Records the end of a request. Returns whether to send another request after a short delay.
     pub fn end(&mut self, peer: NodeId, outcome: SyncOutcome) -> bool {
         let news = self.in_flight.remove(&peer).unwrap_or(false);
         let again = news || outcome == SyncOutcome::Failed;

@@ -5,8 +5,8 @@
 //!           └─ half of them cancel ────────────────────► the next epoch, with the old owners
 //! ```
 //!
-//! Each old member casts one durable vote on a change, so at most one outcome happens. Until the vote is decided, the
-//! old owners have every acknowledged write, and serve all reads.
+//! Each old member casts one durable vote on a change, so a change is never both confirmed and cancelled. Until the
+//! vote is decided, the old owners have every acknowledged write, and serve all reads.
 
 use std::collections::BTreeSet;
 
@@ -27,12 +27,12 @@ use crate::ring::Ring;
 pub struct ChangeVote {
     /// The epoch that the change leads to.
     pub epoch: u64,
-    /// Whether the node cancels the change; else it confirms it.
+    /// True if the node votes to cancel the change, false if the node votes to confirm the change.
     pub cancels: bool,
 }
 
 impl ChangeVote {
-    /// Its key in the family of node metadata.
+    /// The key of the vote in the column family of node metadata.
     pub const KEY: &'static [u8] = b"change-vote";
 
     pub fn to_bytes(&self) -> Bytes {
@@ -43,7 +43,7 @@ impl ChangeVote {
         decode(Kind(0), bytes)
     }
 
-    /// Whether a node with this vote and view may cast `wanted`. A node may repeat its vote.
+    /// Whether a node that has cast this vote, and has the view `own`, may cast `wanted`. A node may repeat its vote.
     pub fn allows(self, wanted: Self, own: View) -> bool {
         let (epoch, phase) = (wanted.epoch, Phase::Copying);
         self == wanted || self.epoch < epoch && own <= View { epoch, phase }
@@ -108,7 +108,7 @@ impl Ring {
             .collect()
     }
 
-    /// Whether the old owners of the open change have every acknowledged write, and their layout can be restored.
+    /// Whether the old owners still have every acknowledged write, so that the open layout change can be cancelled.
     pub(super) fn is_reversible(&self) -> bool {
         let (state, lost) = (self.layout.state(), self.layout.lost());
         let is_same_lineage = state
@@ -181,11 +181,11 @@ impl Ring {
     }
 }
 
-/// Depends on neither node nor time, so two operators who cancel at once get the same epoch.
+/// The epoch that undoes `open`. Depends on neither node nor time, so concurrent cancellations get the same epoch.
 fn back_to(former: &Epoch, open: &Epoch) -> Epoch {
     let number = open.number + 1;
     let is_member = |node| former.members.iter().any(|member| member.node == node);
-    // The new owners may hold writes whose quorum they were part of.
+    // List the new owners as decommissioned: they may hold writes that they acknowledged as part of a quorum.
     let new = open.members.iter().map(|member| member.node);
     let new = new.map(|node| FormerMember {
         node,

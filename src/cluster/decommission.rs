@@ -1,7 +1,7 @@
 //! Decommissioned nodes that may still hold the only copy of a record, such as a write that the node acknowledged alone
 //! during a network partition.
 //!
-//! Tombstone GC and the closing of origins include each such node until it has drained its records.
+//! Tombstone GC and the closing of origins wait for a decommissioned node until the node has drained its records.
 
 use std::collections::BTreeSet;
 
@@ -20,8 +20,8 @@ impl Ring {
         decommissioned.filter(|former| may_have_records(former, list))
     }
 
-    /// The peers of a node's anti-entropy and GC: the other members, and decommissioned nodes that may still have
-    /// records. A node that waits to join has no records, and must neither block GC nor count for it.
+    /// The peers that a node uses for anti-entropy and GC: the other members, and decommissioned nodes that may still
+    /// have records. A node that waits to join has no records, so GC must neither wait for that node nor count it.
     pub fn exchange_peers(&self, node: NodeId, list: &MemberList) -> Vec<NodeId> {
         let members = self.layout.members().iter().map(|member| member.node);
         let decommissioned = self.decommissioned(list).map(|former| former.node);
@@ -55,8 +55,8 @@ impl Ring {
         is_empty && view.phase == Phase::Stable && self.layout.member(node).is_none()
     }
 
-    /// Whether a node may stop permanently: it is drained, and the digests of a majority of the members show its
-    /// current entry. That majority then has the drain report, which tombstone GC needs, and no command to join.
+    /// Whether a node may stop permanently: the node is drained, and a majority of the members gossip its current
+    /// entry. That majority then has the drain report, which tombstone GC needs, and has no join command for the node.
     pub fn may_end(
         &self,
         node: NodeId,

@@ -14,13 +14,13 @@ pub enum SurvivorsError {
     /// The named node is not a member.
     #[error("{node} is not a member of the layout: name members only")]
     NoMember { node: NodeId },
-    /// The survivors can't decide, because further members are down.
+    /// Too few survivors can vote, because members other than the named members are down.
     #[error(
         "{} did not reply either, so too few members can vote: {up} of {members} members are up. Name every permanently lost member, and start the other members first",
         names(.down)
     )]
     OthersDown {
-        /// The members that don't reply and are not named.
+        /// The members that don't reply, and that the operator has not named as lost.
         down: Vec<NodeId>,
         /// The number of members that reply.
         up: usize,
@@ -31,7 +31,7 @@ pub enum SurvivorsError {
         "the other {left} of {members} members are a majority: force-remove the lost members with `cluster remove`, then commit without naming them"
     )]
     MajorityLeft {
-        /// The members that are not named.
+        /// The number of members that the operator has not named as lost.
         left: usize,
         members: usize,
     },
@@ -46,14 +46,14 @@ pub enum SurvivorsError {
     /// The node does not know the newest layout.
     #[error(transparent)]
     Outdated(#[from] StageError),
-    /// The survivors can't share the partitions.
+    /// The claim can't assign the partitions to the survivors.
     #[error(transparent)]
     Claim(#[from] ClaimError),
 }
 
 impl Ring {
-    /// The first epoch of a new lineage, without the `lost` members. Its buckets may have fewer owners than before.
-    /// `down` lists further members that don't reply.
+    /// Plans the first epoch of a new lineage, without the `lost` members. Buckets may have fewer owners in that epoch
+    /// than before. `down` lists further members that don't reply.
     pub fn plan_without(
         &self,
         list: &MemberList,
@@ -65,7 +65,7 @@ impl Ring {
         self.check_lost(lost, down, &list)?;
         self.check_is_newest(&list)?;
         self.check_stable()?;
-        // Members that were removed before don't vote either.
+        // Members that were force-removed earlier don't vote either.
         let members = self.layout.members().iter().map(|member| member.node);
         let lost: Vec<NodeId> = members.filter(|node| list.is_lost(*node)).collect();
         let lineage = self.layout.lineage().without(&lost, lineage);
@@ -89,7 +89,7 @@ impl Ring {
         match left {
             0 if list.active().next().is_none() => Err(SurvivorsError::NobodyLeft),
             0 => Ok(()),
-            // A decision needs all survivors, or a majority of all members: neither is up.
+            // A decision needs either all survivors or a majority of all members, and too few nodes are up for both.
             _ if !down.is_empty() && up <= members / 2 => {
                 let down = down.to_vec();
                 Err(SurvivorsError::OthersDown { down, up, members })
@@ -99,8 +99,8 @@ impl Ring {
         }
     }
 
-    /// The members that vote on the next epoch. An epoch that begins a lineage needs the votes of all survivors;
-    /// without survivors, it needs the votes of all its own members.
+    /// The members that vote on the next epoch. An epoch that begins a lineage needs the votes of all survivors; if no
+    /// member survives, all members of the new epoch must vote.
     pub fn voters(&self, next: &Epoch, list: &MemberList) -> Voters {
         let members = self.layout.state().epoch.members.iter();
         let nodes = members.map(|member| member.node);
@@ -118,7 +118,7 @@ impl Ring {
         Voters::majority(nodes, lost)
     }
 
-    /// Whether a node may propose the next epoch: only a voter knows whether a ballot of all voters has begun since.
+    /// Whether a node may propose the next epoch: only a voter knows whether a later unanimous round has begun.
     pub fn may_propose(&self, node: NodeId, next: &Epoch) -> bool {
         let mut members = self.layout.state().epoch.members.iter();
         let is_none_left = members.all(|member| next.lineage.has_lost(member.node));

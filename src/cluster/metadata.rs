@@ -11,12 +11,12 @@ use crate::message::client::{JobsChange, RequestError};
 use crate::node::NodeId;
 use crate::ring::Ring;
 
-/// What the creation of a bucket needs.
+/// The action that is needed to create a bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum NewBucket {
-    /// Nothing: the bucket exists.
+    /// No action is needed, since the bucket exists.
     Exists(Bucket),
-    /// A Paxos decision on this layout.
+    /// Paxos has to choose this layout, which contains the bucket.
     Next(Epoch),
 }
 
@@ -65,11 +65,11 @@ impl Ring {
     }
 
     /// Checks that a majority of the members has saved this layout, so that any majority knows its buckets. During a
-    /// change this includes a majority of the old members: a node that has not heard of the change asks only them.
+    /// layout change the old members need a majority too: a node unaware of the change asks only the old members.
     pub fn check_saved(&self, saved: &BTreeSet<NodeId>) -> Result<(), RequestError> {
         let state = self.layout.state();
         let former = state.former.iter();
-        // The members of an earlier lineage are not waited for: a majority of them is lost.
+        // Don't wait for the members of an earlier lineage, since a majority of these members is lost.
         let former = former.filter(|former| former.lineage == state.epoch.lineage);
         let mut epochs = former.chain([&state.epoch]);
         epochs.try_for_each(|epoch| has_majority(epoch, saved))

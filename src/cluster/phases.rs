@@ -1,7 +1,7 @@
 //! The phases of a layout change: which phase is next, and when (REPLICATION.md, section 9).
 //!
-//! Every node decides alone, from the progress that all nodes have published. Phases only advance, so a node with newer
-//! information is merely ahead.
+//! Every node decides on the next phase by itself, from the progress that all nodes have gossiped. Phases only advance,
+//! so a node with newer information is merely in a later phase than its peers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,7 +21,7 @@ pub struct Reports {
     pub progress: BTreeMap<NodeId, Progress>,
     /// The nodes that the failure detector considers down.
     pub away: BTreeSet<NodeId>,
-    /// The force-removed nodes: no phase waits for them.
+    /// The force-removed nodes, which no phase waits for.
     pub lost: BTreeSet<NodeId>,
 }
 
@@ -53,7 +53,7 @@ impl Reports {
         self
     }
 
-    /// The nodes with a newer layout, in the order in which to ask them: the first may be down permanently.
+    /// The nodes with a newer layout, in the order in which to ask them. Any of these nodes may be down permanently.
     pub fn newer_than(&self, own: Revision) -> Vec<NodeId> {
         let mut newer: Vec<_> = self
             .progress
@@ -114,8 +114,8 @@ impl Ring {
         })
     }
 
-    /// The phase of its own epoch that a node advances to: a phase that a peer has reached, or the next phase once no
-    /// node is awaited. `reports` must be limited to the node's lineage.
+    /// The phase that a node advances to within its epoch: a phase that a peer has reached, or the next phase once the
+    /// current phase waits for no node. `reports` must be limited to the node's lineage.
     pub fn phase_to_follow(&self, reports: &Reports) -> Option<Phase> {
         let own = self.layout.view();
         match reports
@@ -143,7 +143,7 @@ impl Ring {
         }
     }
 
-    /// The next phase of the open change, once no node is awaited.
+    /// The next phase of the open layout change, once the current phase waits for no node.
     pub fn next_phase(&self, reports: &Reports) -> Option<Phase> {
         let next = self.layout.view().phase.next()?;
         self.awaited(reports).is_empty().then_some(next)
@@ -155,7 +155,7 @@ impl Ring {
         let is_behind = |node: &NodeId| !reports.has_reached(*node, view);
         match view.phase {
             Phase::Announced => self.gaining().filter(is_behind).collect(),
-            // Safe without the nodes that are down: in the next phase their replies don't count for a quorum.
+            // Skipping the nodes that are down is safe: in the next phase their replies don't count for a quorum.
             Phase::WritingBoth | Phase::ReadingNew => self.up(reports).filter(is_behind).collect(),
             Phase::Copying => self.unconfirmed(reports),
             Phase::Closing => self.unclosed(view, reports).collect(),
@@ -176,14 +176,14 @@ impl Ring {
         members.filter(|node| !reports.away.contains(node))
     }
 
-    /// Whether a node may confirm the change: it is an old member, and the new owners are ready for reads.
+    /// Whether a node may confirm the layout change: the node is an old member, and the new owners are ready for reads.
     pub fn may_confirm(&self, node: NodeId, reports: &Reports) -> bool {
         let voters = self.change_voters(|node| reports.lost.contains(&node));
         let is_copying = self.layout.view().phase == Phase::Copying;
         is_copying && voters.contains(&node) && self.unready(reports).is_empty()
     }
 
-    /// The new owners that are not ready, or else the old members whose votes are missing.
+    /// The new owners that are not ready for reads; once all are ready, the old members that have not confirmed.
     fn unconfirmed(&self, reports: &Reports) -> BTreeSet<NodeId> {
         let mut voters = self.change_voters(|node| reports.lost.contains(&node));
         let (all, epoch) = (voters.len(), self.layout.view().epoch);
@@ -195,7 +195,7 @@ impl Ring {
         if unready.is_empty() { voters } else { unready }
     }
 
-    /// The new owners with unfinished transfers, and the missing owners without which a slice would have no quorum.
+    /// The new owners with unfinished transfers, and the down or force-removed owners that a slice needs for a quorum.
     fn unready(&self, reports: &Reports) -> BTreeSet<NodeId> {
         if failpoints::is_planted(PlantedBug::ReadBeforeTheCopy) {
             return BTreeSet::new();
@@ -209,15 +209,15 @@ impl Ring {
         self.gaining().filter(copies).chain(missing).collect()
     }
 
-    /// The new owners of a slice that are force-removed or down, if one of them gains the slice, and the remaining
-    /// owners are too few for a write quorum or may lack an earlier write.
+    /// The new owners of a slice that are down or force-removed, if they block the change. They block the change if one
+    /// of them gains the slice, and the other owners can't form a write quorum or may lack an earlier write.
     fn missing_quorum(&self, moved: &Move, reports: &Reports) -> Vec<NodeId> {
         let is_missing = |node: &NodeId| reports.lost.contains(node) || reports.away.contains(node);
         let missing: Vec<NodeId> = moved.to.iter().copied().filter(is_missing).collect();
         let (n, w) = (moved.to.len(), self.least_w(moved.slice, &moved.to));
         let has_all = missing.len() < w || moved.gaining().any(|node| !is_missing(&node));
         let has_quorum = n - missing.len() >= w.min(n) && has_all;
-        // In these cases a cancellation would not help.
+        // Cancelling would not help if all gaining nodes are up, or if all old owners are force-removed.
         let is_no_better = moved.gaining().all(|node| !is_missing(&node))
             || moved.from.iter().all(|node| reports.lost.contains(node));
         if has_quorum || is_no_better || failpoints::is_planted(PlantedBug::SettleOnTheLost) {
@@ -226,7 +226,7 @@ impl Ring {
         missing
     }
 
-    /// The old owners that have not reached `view`, where they still form a read quorum. Reads skip removed owners.
+    /// The old owners that have not reached `view`, if they are enough for a read quorum. Removed owners don't count.
     fn unclosed(&self, view: View, reports: &Reports) -> impl Iterator<Item = NodeId> {
         self.moves().flat_map(move |moved| {
             let mut owners = moved.from;

@@ -13,12 +13,12 @@ use crate::ring::Ring;
 /// Why the layout can't change now.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PlanError {
-    /// One change is open at a time.
+    /// Another layout change is still open, and only one change may be open at a time.
     #[error(
         "the change to epoch {epoch} is still under way ({phase}): wait until the layout is stable, or run `cluster cancel`"
     )]
     Open { epoch: u64, phase: Phase },
-    /// The proposed epoch does not follow the epoch of this node, whose members would vote on it.
+    /// The proposed epoch is not the direct successor of this node's epoch, whose members would be the voters.
     #[error("this node follows epoch {epoch}, and can't propose epoch {next}: commit again")]
     NotNext {
         /// The epoch that the node follows.
@@ -30,7 +30,7 @@ pub enum PlanError {
         "nothing in epoch {epoch} would change: stage a change first, such as `cluster join` or `cluster leave`"
     )]
     Same { epoch: u64 },
-    /// The members can't share the partitions.
+    /// The claim can't assign the partitions to the members.
     #[error(transparent)]
     Claim(#[from] ClaimError),
     /// A bucket would lose replicas.
@@ -116,7 +116,7 @@ impl Ring {
         let own = &self.layout.state().epoch;
         let (epoch, next_epoch) = (own.number, next.number);
         match (own.revision() == next.after, epoch == next_epoch) {
-            // A bucket may be created at any time.
+            // A layout that only changes metadata, such as a new bucket, is allowed even during a layout change.
             (true, true) => Ok(()),
             (true, false) => self.check_stable(),
             (false, _) => {
@@ -126,7 +126,7 @@ impl Ring {
         }
     }
 
-    /// The current owners, with each replaced node renamed to its successor, so that the successor gets its partitions.
+    /// The current owners, with each replaced node renamed to its successor, which thereby inherits the partitions.
     fn with_successors(&self, list: &MemberList) -> Vec<Vec<NodeId>> {
         let epoch = &self.layout.state().epoch;
         let is_member = |node| epoch.members.iter().any(|member| member.node == node);
@@ -142,7 +142,7 @@ impl Ring {
             .collect()
     }
 
-    /// No change may lower the number of a bucket's owners. A bucket with fewer owners than its n may stay that way.
+    /// Checks that a change lowers no bucket's number of owners. A bucket that has fewer than n owners may stay so.
     pub(super) fn check_members(&self, members: usize) -> Result<(), usize> {
         let needed = usize::from(self.largest_n()).min(self.layout.members().len());
         match members < needed {
@@ -155,13 +155,13 @@ impl Ring {
         self.buckets().map(|bucket| bucket.n).max().unwrap_or(1)
     }
 
-    /// Whether all members stay in their zones: quorums may count by zone.
+    /// Whether every member has the same zone in `next`. Zones matter because quorums may count by zone.
     fn has_zones_of(&self, next: &Epoch) -> bool {
         let mut members = next.candidates.iter();
         members.all(|member| self.layout.zone(member.node) == member.zone)
     }
 
-    /// A member with the addresses that it has published, or else with its addresses in the current layout.
+    /// A member's layout entry, with the addresses that the member has published, or else its current addresses.
     fn planned(&self, member: &ListedMember) -> Option<LayoutMember> {
         let published = member.published.as_ref().map(|own| &own.profile);
         let published = published.map(|profile| LayoutMember {

@@ -11,13 +11,13 @@ pub struct Progress {
     pub view: View,
     /// The newest epoch whose transfers to the node are complete.
     pub copied: u64,
-    /// The newest epoch that the node has confirmed as an old member: it can't cancel that change any more.
+    /// The newest epoch that the node has confirmed as an old member. The node can no longer vote to cancel that epoch.
     pub confirmed: u64,
     /// The newest stable epoch in which the node has drained all slices that it does not own.
     pub drained_epoch: u64,
-    /// The lineage of its layout.
+    /// The lineage of the node's layout.
     pub lineage: u64,
-    /// The revision of its cluster metadata.
+    /// The revision of the node's cluster metadata.
     pub metadata: u32,
 }
 

@@ -1,4 +1,4 @@
-//! Whether the nodes that gain partitions in a plan can take them.
+//! Whether the nodes that gain partitions in a plan are ready to receive these partitions.
 
 use std::collections::BTreeMap;
 
@@ -8,15 +8,15 @@ use crate::node::NodeId;
 
 const MB: u64 = 1_000_000;
 
-/// Why a node can't take its partitions.
+/// Why a node is not ready to receive its new partitions.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReadinessError {
-    /// The change would wait for the node.
+    /// The node does not reply, so the layout change would wait for the node.
     #[error(
         "{node} would gain partitions, but does not reply: start it and check its node.bridge, or override with --force"
     )]
     Down { node: NodeId },
-    /// The node would miss writes.
+    /// A peer can't connect to the node, so the node would miss writes.
     #[error(
         "{node} would gain partitions, but {peer} can't connect to it: check its node.bridge and the firewall, or override with --force"
     )]
@@ -31,15 +31,15 @@ pub enum ReadinessError {
     )]
     DiskTooSmall {
         node: NodeId,
-        /// The estimated size of its new partitions.
+        /// The estimated size of the node's new partitions.
         needed_mb: u64,
-        /// Its free space above the low watermark.
+        /// The node's free disk space above the low watermark.
         free_mb: u64,
     },
 }
 
 impl ReadinessError {
-    /// Whether the error may clear within moments: peers connect to a new node when they hear of it.
+    /// Whether the error may clear within moments, since peers connect to a new node only after gossip announces it.
     pub fn is_transient(&self) -> bool {
         !matches!(self, Self::DiskTooSmall { .. })
     }
@@ -52,7 +52,7 @@ impl From<ReadinessError> for RequestError {
     }
 }
 
-/// Checks the shares of a plan against the replies of their nodes.
+/// Checks that each node, according to its readiness reply, can receive its share of a plan.
 pub fn check_readiness(
     shares: &[MemberShare],
     replies: &BTreeMap<NodeId, Readiness>,

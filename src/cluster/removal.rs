@@ -11,17 +11,17 @@ use crate::ring::Ring;
 pub(super) enum DataLoss<'a> {
     /// The default: such a removal is refused.
     Refused {
-        /// The members whose stores are not known to be complete. They don't count as replicas.
+        /// The members whose stores are not known to be complete. These members don't count as replicas.
         rebuilding: &'a [NodeId],
     },
-    /// The operator accepts the loss of these keys.
+    /// The operator accepts the loss of the keys whose owners would all be removed.
     Accepted,
 }
 
 /// Why a member can't be removed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RemovalError {
-    /// Without the node a bucket would have more owners than there are members, and no layout could follow.
+    /// Without the node, a bucket's n would exceed the number of members, so no next layout could be planned.
     #[error(
         "without {node} there are {members} active members, and a bucket has n = {n}: let a new node join first"
     )]
@@ -32,7 +32,7 @@ pub enum RemovalError {
         /// The largest replication factor (n) of all buckets.
         n: u8,
     },
-    /// All other owners of some keys are removed already, or there are none.
+    /// The node is the last owner of some keys: any other owners are force-removed already.
     #[error(
         "{node} has the last copy of {lost} of {partitions} partitions in buckets with n = {n}: bring it back, or accept the loss with `cartwheel cluster remove {node} --accept-data-loss`"
     )]
@@ -41,7 +41,7 @@ pub enum RemovalError {
         /// The partitions that would have no replica left.
         lost: usize,
         partitions: usize,
-        /// The n of the affected buckets; the largest, if there are several.
+        /// The largest replication factor (n) among the affected buckets.
         n: u8,
     },
     /// The other owners of some keys are rebuilding and may still lack these keys, or did not report their store state.
@@ -50,7 +50,7 @@ pub enum RemovalError {
     )]
     Rebuilding {
         node: NodeId,
-        /// The partitions that would have no complete replica left, for the n with the most such partitions.
+        /// The number of partitions left without a complete replica, for the replication factor that is hit hardest.
         lost: usize,
         partitions: usize,
     },
@@ -94,7 +94,7 @@ impl Ring {
         node: NodeId,
         rebuilding: &[NodeId],
     ) -> Result<(), RemovalError> {
-        // A founder that has never started has no data, and keeps the other stores rebuilding until it is removed.
+        // A founding member that never started has no data, and other stores keep rebuilding until it is removed.
         if list
             .get(node)
             .is_none_or(|member| member.published.is_none())

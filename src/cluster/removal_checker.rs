@@ -5,8 +5,8 @@ use crate::node::NodeId;
 use crate::ring::Ring;
 
 impl Ring {
-    /// The first member that is up, connected to the local node, and follows this layout or a newer one (an older
-    /// layout names other owners). Without such a member, the local node.
+    /// The member that checks a removal: the first that is up, connected to the local node, and follows this layout or
+    /// a newer layout (an older layout names other owners). If no member qualifies, the local node does the check.
     pub fn removal_checker(
         &self,
         reports: &Reports,

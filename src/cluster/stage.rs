@@ -1,4 +1,4 @@
-//! Changes other than joins and decommissions that operators stage for the next layout, as member list entries.
+//! Staged changes for the next layout, other than joins and decommissions. Each is stored as member list entries.
 
 use super::RemovalError;
 use super::removal::DataLoss;
@@ -101,7 +101,7 @@ impl Ring {
         Ok(self.check_removal(list, node, DataLoss::Refused { rebuilding })?)
     }
 
-    /// Clear, replace and remove depend on the current members: an old layout would undo the last change.
+    /// Checks that this node has the newest layout: staging from an old layout would undo the last layout change.
     pub(super) fn check_is_newest(&self, list: &MemberList) -> Result<(), StageError> {
         let members = list.iter().filter(|member| !list.is_lost(member.node));
         let published = members.filter_map(|member| member.published.as_ref());
@@ -113,7 +113,7 @@ impl Ring {
         }
     }
 
-    /// The successor joins, and the old member is decommissioned or force-removed.
+    /// Stages a replacement: the successor joins, and the old member is decommissioned or force-removed.
     fn replace(
         &self,
         list: &MemberList,

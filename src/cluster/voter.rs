@@ -1,10 +1,10 @@
-//! The rules by which a node votes on the next layout, on top of those of a Paxos acceptor (REPLICATION.md, section 9).
+//! The rules by which a node votes on the next layout, beyond the rules of a Paxos acceptor (REPLICATION.md, 9).
 
 use crate::layout::paxos::{Ballot, Promise, Refused, Unsaved, Vote};
 use crate::layout::{Epoch, Layout, Phase, Revision, View};
 use crate::transfer::StoreState;
 
-/// The newest vote of a node, with the revision of the layout that the proposed layout follows.
+/// The newest vote of a node, with the revision of the layout whose successor the node has voted on.
 pub type EpochVote = (Revision, Vote<Epoch>);
 
 /// The state that a vote depends on.
@@ -59,8 +59,8 @@ impl Voter<'_> {
         }
     }
 
-    /// Whether the proposer may follow the epoch that Paxos has chosen. A layout that begins a lineage is in force once
-    /// its proposer follows it (decision 52), so the proposer must not have voted on anything else since.
+    /// Checks that the proposer may follow the epoch that Paxos has chosen. A layout that begins a lineage takes effect
+    /// once its proposer follows it (decision 52), so the proposer must not have voted on another proposal since.
     pub fn check_chosen(self, epoch: &Epoch, ballot: Ballot) -> Result<(), &'static str> {
         let (voted, vote) = self.vote;
         let is_voter = *voted == epoch.after;

@@ -4,7 +4,7 @@ use std::net::{SocketAddr, SocketAddrV6};
 
 /// Whether a text is host:port, with a port from 1 to 65535.
 ///
-/// An IPv6 address needs brackets, as in `[::1]:7400`: without them its last part could be a port.
+/// An IPv6 address needs brackets, as in `[::1]:7400`: otherwise its last group could be read as a port.
 pub fn is_address(text: &str) -> bool {
     let Some((host, port)) = text.rsplit_once(':') else {
         return false;
@@ -19,8 +19,8 @@ pub fn listed(text: &str) -> impl Iterator<Item = &str> {
         .filter(|entry| !entry.is_empty())
 }
 
-/// Whether a listener is on loopback although its configured address does not say so, as with Debian's line
-/// `127.0.1.1 NAME` in `/etc/hosts`.
+/// Whether a listener's host name has resolved to a loopback address although the name does not suggest loopback, as
+/// with Debian's line `127.0.1.1 NAME` in `/etc/hosts`.
 pub fn is_loopback_by_name(configured: &str, bound: &str) -> bool {
     let is_explicit =
         configured.starts_with("localhost:") || configured.parse::<SocketAddr>().is_ok();
@@ -35,7 +35,7 @@ fn is_port(text: &str) -> bool {
     digits && text.parse::<u16>().is_ok_and(|port| port > 0)
 }
 
-/// A name or an IPv4 address, and not a part of a URL.
+/// Whether the text is a host name or an IPv4 address, and not a part of a URL.
 fn is_name(text: &str) -> bool {
     let plain = |byte: u8| byte.is_ascii_graphic() && !b"/@#?\"'[]:".contains(&byte);
     !text.is_empty() && text.bytes().all(plain)

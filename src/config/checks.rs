@@ -20,7 +20,7 @@ pub(super) fn check(config: &Config) -> Result<(), ConfigError> {
     check_loopback(config)
 }
 
-/// Clients and nodes can't share an address either: their protocols differ.
+/// Checks that ids and addresses are unique. Client and bridge addresses must differ too, as their protocols do.
 fn check_members_differ(config: &Config) -> Result<(), ConfigError> {
     let mut ids = BTreeSet::new();
     let mut addresses = BTreeSet::new();
@@ -37,7 +37,7 @@ fn check_members_differ(config: &Config) -> Result<(), ConfigError> {
     Ok(())
 }
 
-/// The addresses of other founding members may be free by now: `cluster.members` lists only the initial members.
+/// Checks only that this node's two addresses differ: a former founding member's address may be reused.
 fn check_own_addresses(config: &Config) -> Result<(), ConfigError> {
     let address = config.public_bridge();
     if address == config.public_client() {
@@ -80,7 +80,7 @@ fn at_most(
     })
 }
 
-/// The addresses that others connect to, with their settings.
+/// The addresses that clients and peers connect to, each with the name of its setting.
 fn public_addresses(config: &Config) -> impl Iterator<Item = (String, &str)> {
     let own = [
         ("node.client".to_owned(), config.public_client()),
@@ -98,7 +98,7 @@ fn public_addresses(config: &Config) -> impl Iterator<Item = (String, &str)> {
     members.chain(own).chain(seeds)
 }
 
-/// A peer that connects to 0.0.0.0 reaches its own machine.
+/// Refuses 0.0.0.0 as a public address: a peer that connects to 0.0.0.0 reaches its own machine.
 fn check_specified(config: &Config) -> Result<(), ConfigError> {
     for (key, address) in public_addresses(config) {
         if address
@@ -112,7 +112,7 @@ fn check_specified(config: &Config) -> Result<(), ConfigError> {
     Ok(())
 }
 
-/// Checks the other members' addresses as well: records would travel to them unencrypted.
+/// Allows non-loopback addresses only with `listen.insecure`, also for other members: traffic is unencrypted.
 fn check_loopback(config: &Config) -> Result<(), ConfigError> {
     let listened = [
         ("listen.client".to_owned(), config.client_address()),
@@ -127,7 +127,7 @@ fn check_loopback(config: &Config) -> Result<(), ConfigError> {
     Ok(())
 }
 
-/// Decided by the text alone: names other than `localhost` could resolve to any address.
+/// Whether an address is loopback, judged without DNS: any name but `localhost` could resolve to any address.
 fn is_loopback(address: &str) -> bool {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     let host = host.strip_prefix('[').unwrap_or(host);

@@ -3,15 +3,15 @@
 use super::{MemoryError, Rule};
 use crate::node::NodeId;
 
-/// The similarity from which a known name is suggested for an unknown one; 1 is identical. The command line uses 0.7
-/// too.
+/// The minimum similarity for suggesting a known setting in place of an unknown name, where 1 means identical. The
+/// command line uses the same threshold.
 const LIKENESS_MIN: f64 = 0.7;
 
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 pub enum ConfigError {
     #[error("not TOML: {0}")]
     Malformed(#[from] toml::de::Error),
-    /// No setting of that name.
+    /// No setting has this name.
     #[error("unknown setting {key:?}{}; known settings: {}", nearest(.key, .known), names(.known))]
     UnknownSetting {
         /// The name, with its section.
@@ -22,16 +22,16 @@ pub enum ConfigError {
     #[error("{key} is missing: it must be {rule}")]
     Missing {
         key: String,
-        /// The rule for its value.
+        /// The rule that the setting's value must satisfy.
         rule: Rule,
     },
-    /// A value outside its rule.
+    /// A setting has an invalid value.
     #[error("{key} = {value} is refused: it must be {rule}")]
     Refused {
         key: String,
         /// The given value, as written in the file; a secret is not shown.
         value: String,
-        /// The rule for its value.
+        /// The rule that the setting's value must satisfy.
         rule: Rule,
     },
     /// Settings that an extension rejects.
@@ -40,13 +40,13 @@ pub enum ConfigError {
         key: String,
         cause: Box<toml::de::Error>,
     },
-    /// Two settings in the wrong order.
+    /// A setting is greater than another setting that is its upper bound.
     #[error("{low_key} = {low} is over {high_key} = {high}: it must be at most that")]
     Order {
         /// The setting that must not be greater.
         low_key: &'static str,
         low: u32,
-        /// The setting that bounds it.
+        /// The setting that is the upper bound.
         high_key: &'static str,
         high: u32,
     },
@@ -66,12 +66,12 @@ pub enum ConfigError {
     /// A memory budget that does not fit this machine.
     #[error(transparent)]
     Memory(#[from] MemoryError),
-    /// 0.0.0.0 or `[::]` as an address that others connect to.
+    /// A public address of the node is 0.0.0.0 or `[::]`, to which clients and peers can't connect.
     #[error(
         "{key} = {address:?} names no machine: give an address that others can reach; listen.client and listen.bridge may name all interfaces"
     )]
     Unspecified { key: String, address: String },
-    /// An address that is not loopback, without `listen.insecure`.
+    /// An address is not loopback, and `listen.insecure` is not set.
     #[error(
         "{key} = {address:?} is not a loopback address: connections are neither encrypted nor authenticated; use 127.0.0.1, or pass --insecure (listen.insecure = true)"
     )]
@@ -79,7 +79,7 @@ pub enum ConfigError {
 }
 
 impl ConfigError {
-    /// The setting to change, if there is a single one.
+    /// The setting that the operator must change, if the error concerns a single setting.
     pub fn key(&self) -> Option<&str> {
         match self {
             Self::Malformed(_) => None,
@@ -97,9 +97,9 @@ impl ConfigError {
     }
 }
 
-/// Suggests the known name that is most similar to an unknown one, if any is similar enough.
+/// Suggests the known name most similar to an unknown name, if the two are similar enough.
 fn nearest(key: &str, known: &[String]) -> String {
-    // Some lists have names without their section.
+    // Some callers pass the known names without their section prefix.
     let short = key.rsplit('.').next().unwrap_or(key);
     let likeness = |name: &str| strsim::jaro(key, name).max(strsim::jaro(short, name));
     let likeness = known.iter().map(|name| (likeness(name), name));

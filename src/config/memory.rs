@@ -9,20 +9,20 @@ use serde::{Deserialize, Deserializer, de};
 
 const MIB: u64 = 1024 * 1024;
 
-/// Smaller memtables would write files all the time.
+/// The smallest budget. With less memory, the memtables would be flushed to disk all the time.
 pub(super) const BYTES_MIN: u64 = 16 * MIB;
 
-/// The kernel needs memory, too.
+/// The largest share of the machine's memory: the kernel needs memory too.
 pub(super) const PERCENT_MAX: u8 = 90;
 
-/// The largest memtable. A larger one would save compactions, but lengthen the log that a restart replays.
+/// The largest memtable. A larger memtable would save compactions, but lengthen the log that a restart replays.
 const MEMTABLE_BYTES_MAX: u64 = 32 * MIB;
 
-/// A memtable takes at most 1/32 of the budget. All memtables together may take eight times as much.
+/// A memtable takes at most 1/32 of the budget. All memtables together may take eight times that size.
 const MEMTABLE_PART: u64 = 32;
 const MEMTABLES_PARTS: u64 = 8;
 
-/// The program, its threads and its Merkle trees.
+/// The memory reserved for the program, its threads and its Merkle trees.
 const FIXED_BYTES: u64 = 96 * MIB;
 
 /// 1/5 of the budget is for memory that grows with data and load: SST filters and indexes, requests in flight, and
@@ -40,12 +40,12 @@ pub enum MemoryBudget {
     Bytes(u64),
 }
 
-/// The parts of a budget.
+/// The division of a memory budget between caches and memtables.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemoryParts {
-    /// Bytes of whole records, over all shards.
+    /// The size of the record cache in bytes, over all shards.
     pub record_cache: u64,
-    /// Bytes of SST blocks.
+    /// The size of the SST block cache in bytes.
     pub block_cache: u64,
     /// Bytes of the largest memtable.
     pub memtable: u64,
@@ -54,7 +54,7 @@ pub struct MemoryParts {
 /// A memory budget that does not fit this machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MemoryError {
-    /// Too little for a node.
+    /// The budget is too small for a node.
     #[error(
         "memory.budget = {budget} is {} MiB of the {} MiB here: a node needs at least {}",
         .bytes / MIB, .present / MIB, BYTES_MIN / MIB
@@ -66,7 +66,7 @@ pub enum MemoryError {
         /// The memory of the machine.
         present: u64,
     },
-    /// Over `PERCENT_MAX` of the machine's memory.
+    /// The budget is over `PERCENT_MAX` of the machine's memory.
     #[error(
         "memory.budget = {budget} is over {PERCENT_MAX}% of the {} MiB here: the node and the kernel need the rest",
         .present / MIB
@@ -95,7 +95,7 @@ impl MemoryBudget {
         (bytes >= BYTES_MIN).then_some(Self::Bytes(bytes))
     }
 
-    /// The budget of each of several nodes on the same machine.
+    /// The budget per node, if `nodes` nodes share this budget on one machine.
     #[must_use]
     pub fn for_each_of(self, nodes: u8) -> Self {
         match self {
@@ -132,7 +132,7 @@ impl MemoryBudget {
     }
 }
 
-/// As in `config/default.toml`.
+/// The same default as in `config/default.toml`.
 impl Default for MemoryBudget {
     fn default() -> Self {
         Self::Percent(50)

@@ -7,9 +7,9 @@
 //!   flags        ─┘
 //! ```
 //!
-//! `config/default.toml` is compiled in and holds every setting with its default, unit and reason;
-//! `rules.rs` holds the valid values. Nothing is read here: texts and tables come from the shell. Every
-//! [`Config`] is valid: a node can start with it.
+//! `config/default.toml` is compiled in and holds every setting with its default, unit and reason; `rules.rs` holds the
+//! valid values. This module reads no files: callers pass in text or tables. Every [`Config`] has been validated, so a
+//! node can start with any `Config`.
 
 mod address;
 mod checks;
@@ -39,12 +39,12 @@ pub use text_settings::settings_of_extension;
 pub const DEFAULT_TOML: &str = include_str!("../../config/default.toml");
 
 impl Config {
-    /// The configuration of one file's text over the defaults.
+    /// Parses the text of a configuration file. Omitted settings get their defaults.
     pub fn from_toml(text: &str) -> Result<Self, ConfigError> {
         Self::from_table(text.parse::<toml::Table>()?)
     }
 
-    /// The configuration of these settings over the defaults.
+    /// Builds a configuration from a table of settings. Omitted settings get their defaults.
     pub fn from_table(settings: toml::Table) -> Result<Self, ConfigError> {
         let whole = overlay::over_defaults(settings)?;
         let config: Self = whole.try_into()?;
@@ -52,7 +52,7 @@ impl Config {
         Ok(config)
     }
 
-    /// This node's entry, if it is a founding member.
+    /// This node's entry in `cluster.members`, if this node is a founding member.
     pub fn member(&self) -> Option<&FoundingMember> {
         self.cluster.members.iter().find(|m| m.id == self.node.id)
     }

@@ -1,11 +1,11 @@
-//! The merge of settings over the defaults, with a check of each name and value.
+//! Merges the given settings over the defaults, and checks each name and value.
 
 use toml::{Table, Value};
 
 use super::rules::{MEMBER_RULES, RULES, Rule, rule_of};
 use super::{ConfigError, DEFAULT_TOML};
 
-/// The whole configuration: every setting as given, or by default.
+/// Returns all settings: the given value of each setting, or else its default.
 pub(super) fn over_defaults(settings: Table) -> Result<Table, ConfigError> {
     let mut whole: Table = DEFAULT_TOML.parse()?;
     for (section, value) in settings {
@@ -30,7 +30,7 @@ pub(super) fn over_defaults(settings: Table) -> Result<Table, ConfigError> {
 /// The section whose settings are tables, one per extension.
 const EXTENSIONS: &str = "extensions";
 
-/// The extension checks its settings itself.
+/// Checks only that an extension's section is a table. The extension checks the settings inside.
 fn check_extension(name: &str, value: &Value) -> Result<(), ConfigError> {
     match value {
         Value::Table(_) => Ok(()),
@@ -44,14 +44,14 @@ fn check_extension(name: &str, value: &Value) -> Result<(), ConfigError> {
 
 /// Parses the value of a setting from an environment variable or a flag.
 ///
-/// Text needs no quotes; everything else is written as in the file.
+/// A text value needs no quotes. Values of other types use TOML syntax, as in the file.
 pub fn setting_from_text(key: &str, text: &str) -> Result<Value, ConfigError> {
     let as_text = Value::String(text.to_owned());
     if key
         .strip_prefix(EXTENSIONS)
         .is_some_and(|rest| rest.starts_with('.'))
     {
-        // Only the extension knows the type; it decides when it reads its section.
+        // Only the extension knows the value's type, so keep the text until the extension reads its section.
         return Ok(as_text);
     }
     let Some(rule) = rule_of(key) else {
@@ -120,7 +120,7 @@ fn check_member(key: &str, fields: &Table) -> Result<(), ConfigError> {
     Ok(())
 }
 
-/// Only settings without a default can be invalid here.
+/// Fails if a setting without a default was not given. All given values were checked earlier.
 fn find_missing(whole: &Table) -> Result<(), ConfigError> {
     for (key, rule) in RULES {
         let (section, name) = key.split_once('.').unwrap_or((key, ""));
@@ -154,7 +154,7 @@ fn shown(value: &Value, rule: Rule) -> String {
     }
 }
 
-/// Never formatted as a whole number, which the setting may accept: `1e9`, not `1000000000`.
+/// Formats a float so that it can't be mistaken for a valid whole number: `1e9`, not `1000000000`.
 fn float(number: f64) -> String {
     let (plain, short) = (format!("{number:?}"), format!("{number:e}"));
     if short.len() < plain.len() {

@@ -9,31 +9,31 @@ use super::memory::{BYTES_MIN, MemoryBudget, PERCENT_MAX};
 use super::{hex, is_address};
 use crate::limits::{CAPACITY_MAX, CLIENT_FRAME_LEN_MAX, ZONE_LEN_MAX};
 
-/// The most founding members: every node keeps links to all others.
+/// The most founding members. The limit exists because every node keeps links to all other nodes.
 const MEMBERS_MAX: usize = 128;
 
-/// The most shards: the cores of the largest sensible machine.
+/// The most shards: the number of cores of the largest realistic machine.
 const SHARDS_MAX: i64 = 256;
 
-/// The longest deadline: no client waits longer, and operations hold memory that long.
+/// The longest request timeout. No client waits longer, and an operation holds memory until its timeout.
 const REQUEST_TIMEOUT_MS_MAX: i64 = 60_000;
 
-/// An hour: more is probably a wrong unit.
+/// The longest duration of a setting, one hour. A larger value is probably in the wrong unit.
 const TIME_MS_MAX: i64 = 3_600_000;
 
-/// Some 100 GB of buffers: more is probably a typo.
+/// The most connections, which need some 100 GB of buffers. A larger value is probably a typo.
 const CONNECTIONS_CEILING: i64 = 1_000_000;
 
-/// A day: in effect no limit.
+/// The longest idle timeout, one day, which in effect disables the timeout.
 const IDLE_TIMEOUT_MS_MAX: i64 = 86_400_000;
 
-/// Twice the longest frame, so that one always fits.
+/// The smallest budget for unfinished requests: twice the longest frame, so that one frame always fits.
 const UNFINISHED_BYTES_MIN: i64 = 2 * CLIENT_FRAME_LEN_MAX as i64;
 
-/// A tebibyte of memory: more is probably a wrong unit.
+/// The largest memory size, one tebibyte. A larger value is probably in the wrong unit.
 const MEMORY_BYTES_MAX: i64 = 1 << 40;
 
-/// A pebibyte on disk: more is probably a wrong unit.
+/// The largest disk size, one pebibyte. A larger value is probably in the wrong unit.
 const DISK_BYTES_MAX: i64 = 1 << 50;
 
 /// The rule for a value.
@@ -45,7 +45,7 @@ pub enum Rule {
     PowerOfTwo(i64, i64),
     /// Sixteen bytes as hex digits.
     HexDigits,
-    /// The same, never shown in a message.
+    /// Sixteen bytes as hex digits, which error messages never show.
     Secret,
     /// A share of the machine's memory.
     Memory,
@@ -151,7 +151,7 @@ pub(super) const MEMBER_RULES: [(&str, Rule); 3] = [
     ("bridge", Rule::Address),
 ];
 
-/// The rule of a setting, if there is one of that name.
+/// The rule of a setting, if a setting of that name exists.
 pub(super) fn rule_of(key: &str) -> Option<Rule> {
     let found = RULES.iter().find(|(name, _)| *name == key);
     found.map(|(_, rule)| *rule)
@@ -179,7 +179,7 @@ impl Rule {
         }
     }
 
-    /// Whether its values are written as text.
+    /// Whether the values under this rule are text.
     pub(super) fn is_text(self) -> bool {
         !matches!(
             self,

@@ -1,4 +1,4 @@
-//! The typed settings: one struct per section, with the names of the file.
+//! The typed settings: one struct per section, with the same field names as in the configuration file.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +26,7 @@ pub struct Config {
     pub repair: RepairSection,
     pub lww: LwwSection,
     pub supervision: SupervisionSection,
-    /// The settings of extensions, by name. Each extension checks its own.
+    /// The settings of extensions, by name. Each extension checks its own settings.
     pub extensions: BTreeMap<String, toml::Table>,
 }
 
@@ -35,14 +35,14 @@ pub struct Config {
 #[serde(deny_unknown_fields)]
 pub struct NodeSection {
     pub id: NodeId,
-    /// Its address for clients; see [`Config::public_client`].
+    /// The node's address for clients; see [`Config::public_client`].
     pub client: String,
-    /// Its address for other nodes; see [`Config::public_bridge`].
+    /// The node's address for other nodes; see [`Config::public_bridge`].
     pub bridge: String,
-    /// Its seeds, comma-separated; see [`Config::seeds`].
+    /// The node's seeds, comma-separated; see [`Config::seeds`].
     pub seed: String,
     pub zone: String,
-    /// Its share of the data, relative to the other nodes.
+    /// The node's share of the data, relative to the other nodes.
     pub capacity: u32,
     pub data_dir: String,
     /// The number of shards; 0 means one per core.
@@ -54,7 +54,7 @@ pub struct NodeSection {
 pub struct ClusterSection {
     #[serde(deserialize_with = "hex::cluster_id")]
     pub id: ClusterId,
-    /// The key that seals contexts.
+    /// The key with which causal contexts are signed.
     #[serde(deserialize_with = "hex::secret")]
     pub secret: ContextSecret,
     pub members: Vec<FoundingMember>,
@@ -82,18 +82,18 @@ pub struct RingSection {
 impl RingSection {
     /// The number of leading hash bits that select the partition.
     pub fn partition_bits(&self) -> u8 {
-        // At most 31: the trailing zeros of a nonzero u32.
+        // A nonzero u32 has at most 31 trailing zeros, so the count fits a u8.
         u8::try_from(self.partitions.trailing_zeros()).unwrap_or(0)
     }
 }
 
-/// The listeners; an empty address means the one at which the node is reached.
+/// The addresses to listen on. An empty address defaults to the node's public address.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ListenSection {
-    /// For clients; see [`Config::client_address`].
+    /// The listen address for clients; see [`Config::client_address`].
     pub client: String,
-    /// For nodes; see [`Config::bridge_address`].
+    /// The listen address for other nodes; see [`Config::bridge_address`].
     pub bridge: String,
     /// Whether addresses other than loopback are allowed.
     pub insecure: bool,
@@ -118,11 +118,11 @@ pub struct CoordinationSection {
     pub request_timeout_ms: u32,
     /// The owners that a read asks first.
     pub read_fanout: ReadFanout,
-    /// The shortest delay before a read hedges a slow owner.
+    /// The shortest delay before a read sends a hedged request because an owner is slow.
     pub hedge_min_ms: u32,
-    /// The longest such delay.
+    /// The longest delay before a read sends a hedged request.
     pub hedge_max_ms: u32,
-    /// The silence after which a peer counts as down.
+    /// How long a peer may be silent before the peer counts as down.
     pub silent_ms: u32,
     /// The time between two checks for slow owners.
     pub sweep_ms: u32,
@@ -132,9 +132,9 @@ pub struct CoordinationSection {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ReadFanout {
-    /// As many owners as needed, and another when one is slow.
+    /// Ask only as many owners as the quorum needs, and ask a further owner if a reply is slow.
     Quorum,
-    /// Every owner.
+    /// Ask every owner.
     All,
 }
 
@@ -144,11 +144,11 @@ pub enum ReadFanout {
 pub struct LinksSection {
     /// The timeout of an attempt to connect.
     pub connect_timeout_ms: u32,
-    /// The timeout after which a silent link with requests in flight is down.
+    /// A link with requests in flight counts as down after receiving nothing for this long.
     pub idle_timeout_ms: u32,
     /// The delay before the first attempt to reconnect.
     pub reconnect_min_ms: u32,
-    /// The longest such delay.
+    /// The longest delay between attempts to reconnect.
     pub reconnect_max_ms: u32,
 }
 
@@ -172,7 +172,7 @@ pub struct MemorySection {
 #[serde(deny_unknown_fields)]
 pub struct StorageSection {
     pub kind: StorageKind,
-    /// The free bytes below which puts are refused; zero for a share of the file system.
+    /// Puts are refused below this many free bytes. Zero derives the reserve from the size of the file system.
     pub reserve_bytes: u64,
 }
 
@@ -180,9 +180,9 @@ pub struct StorageSection {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum StorageKind {
-    /// On disk.
+    /// Records are stored on disk.
     Rocksdb,
-    /// In memory, lost when the process ends.
+    /// Records are kept in memory, and are lost when the process ends.
     Memory,
 }
 
@@ -198,7 +198,7 @@ pub struct RepairSection {
     pub hint_bytes_max: u64,
     /// The time between two anti-entropy exchanges.
     pub interval_ms: u32,
-    /// The maximum write age, our `gc_grace`: the longest time from a write's first attempt until its last is stored.
+    /// The maximum write age (like `gc_grace`): the longest time from sending a write until its last retry is stored.
     pub max_write_age_ms: u32,
     /// The rate at which the scrub reads all records.
     pub scrub_bytes_per_second: u64,
@@ -216,14 +216,14 @@ pub struct LwwSection {
     pub max_offset_ms: u32,
 }
 
-/// The restart budgets. An actor that exceeds its budget ends the process; an extension ends only itself.
+/// The restart budgets. An actor over its budget ends the process; an extension over its budget is only stopped.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SupervisionSection {
-    /// Restarts of one actor within the window.
+    /// The most restarts of one actor within the restart window.
     pub restarts_max: u32,
     pub restart_window_ms: u32,
-    /// Restarts of one extension within its window.
+    /// The most restarts of one extension within the extensions' restart window.
     pub extension_restarts_max: u32,
     pub extension_window_ms: u32,
 }

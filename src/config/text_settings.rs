@@ -1,7 +1,7 @@
 //! Deserialization of extension settings that may be bare text.
 //!
-//! The environment and flags provide only text, and only the extension knows its types: `123` may be
-//! text or a number. So text is kept until the extension's type requests a value.
+//! Environment variables and flags provide only text, and only the extension knows its types: `123` may be text or a
+//! number. The text is therefore parsed only when the extension deserializes the setting.
 
 use std::vec::IntoIter;
 
@@ -23,7 +23,7 @@ pub fn settings_of_extension<S: DeserializeOwned>(section: Table) -> Result<S, E
 struct Written(Value);
 
 impl Written {
-    /// The value parsed from its text, for types other than text.
+    /// Parses the text as a TOML value, for settings whose type is not text.
     fn parsed(self) -> Self {
         let Value::String(text) = self.0 else {
             return self;
@@ -107,7 +107,7 @@ impl<'de> Deserializer<'de> for Written {
         variants: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, Error> {
-        // A unit variant is text, one with a payload is a table.
+        // A unit variant is written as text, and a variant with a payload as a table.
         self.parsed().0.deserialize_enum(name, variants, visitor)
     }
 

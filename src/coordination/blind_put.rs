@@ -1,4 +1,4 @@
-//! A blind put in a bucket with `conflict = "refuse"`: a read, then a write.
+//! A blind put in a bucket with `conflict = "refuse"`: the coordinator reads the key, then writes it.
 //!
 //! ```text
 //!   read of r owners ─┬► a live value ─► the write, with `key_exists`: the local replica refuses it
@@ -6,16 +6,16 @@
 //! ```
 //!
 //! The local record alone does not tell whether the key exists: this node may have missed the first put. The local
-//! replica makes the final decision, since it recognizes retries of writes that it has accepted.
+//! replica makes the final decision, since only the replica recognizes retries of accepted writes.
 //!
-//! The write is an operation of its own. Owners may still reply to the read, or acknowledge its repair,
-//! and neither may count as an acknowledgement of the write.
+//! The write is a separate operation from the read: late replies to the read or to its read repair must not count as
+//! acknowledgements of the write.
 
 use super::step::Common;
 use crate::replica::ClientWrite;
 use crate::version::Record;
 
-/// A write that starts after the current step of the preceding read.
+/// The write of a blind put, which starts as soon as the preceding read of the key has ended.
 #[derive(Debug)]
 pub(super) struct NextWrite<C> {
     pub(super) common: Common<C>,

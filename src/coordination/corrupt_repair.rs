@@ -1,8 +1,8 @@
 //! Repair of a corrupt record, after an operation has found it (REPLICATION.md, sections 4 and 5).
 //!
-//! An owner with a corrupt record refuses every request for it except this repair, and then counts towards quorums
-//! again. So the repair must contain every write that this owner has acknowledged: each such write is on W − 1 other
-//! owners, and the merge of any N − W + 1 other owners contains it.
+//! An owner with a corrupt record refuses all requests for the key until the record is repaired. The repaired owner
+//! counts towards quorums again, so the repair must contain every write that the owner has acknowledged. Each
+//! acknowledged write is on W − 1 other owners, so merging the records of any N − W + 1 other owners recovers it.
 
 use bytes::Bytes;
 
@@ -11,8 +11,8 @@ use super::step::Step;
 use crate::message::client::ClientReply;
 use crate::replica::{RecordReply, ReplicaReply};
 
-/// Reads all other owners again: a reply from before the record was found corrupt may lack what this
-/// owner has acknowledged since.
+/// The repair of a corrupt record, which reads the key again from all other owners. Replies from before the corruption
+/// was found may lack writes that the corrupt owner has acknowledged since.
 #[derive(Debug, Default)]
 pub(super) struct CorruptRepair {
     merge: ReadMerge,
@@ -20,14 +20,14 @@ pub(super) struct CorruptRepair {
 
 impl CorruptRepair {
     pub(super) fn start<C>(step: &mut Step<'_, C>) -> Self {
-        // Owners that are still receiving the slice lack records.
+        // Skip owners that are still receiving the slice: they lack records.
         let others = step
             .common
             .replica_set
             .readers()
             .without(step.common.corrupt);
         for place in others.iter() {
-            // A failed send counts as a missing reply in the final count.
+            // An owner that can't be asked counts as an owner that has not replied.
             let _asked = step.send_get(place, None);
         }
         let mut repair = Self::default();
@@ -47,7 +47,7 @@ impl CorruptRepair {
                     return;
                 }
                 if !matches!(record, RecordReply::Failed(_)) {
-                    // A malformed record is left out, and does not count.
+                    // A malformed record is left out of the merge, and does not count as a reply.
                     self.merge.take(place, record);
                 }
                 self.send_once_complete(step);
@@ -63,12 +63,12 @@ impl CorruptRepair {
         }
     }
 
-    /// Replies to the local task that requested the repair. After a read or write, the client already has its reply.
+    /// Replies to the local task that requested the repair, if any. A client has its reply before the repair starts.
     pub(super) fn release<C>(step: &mut Step<'_, C>) {
         step.reply(Ok(ClientReply::Encoded(Bytes::new())));
     }
 
-    /// Waits for every owner that can reply: a write's coordinator has the write before any other owner.
+    /// Sends the repair once all reachable owners have replied: a new write may be on its coordinator alone.
     fn send_once_complete<C>(&mut self, step: &mut Step<'_, C>) {
         if !step.common.gets.is_empty() {
             return;
@@ -80,8 +80,8 @@ impl CorruptRepair {
         let w = target.bucket.w.least(owners);
         let readers = target.readers().len();
         let corrupt_readers = step.common.corrupt.and(step.common.replica_set.readers());
-        // An owner of the other epoch may have acknowledged a write that only its coordinator has so far. So its repair
-        // needs the records of all readers, and waits until no reader is corrupt.
+        // During a transfer, an owner in the other epoch may have acknowledged a write that only the coordinator also
+        // has. Repairing such an owner needs the records of all owners that serve reads, and none may be corrupt.
         let (repaired, needed) = match corrupt_readers.is_empty() {
             false => (
                 corrupt_readers,
@@ -100,8 +100,8 @@ impl CorruptRepair {
     }
 }
 
-/// N − W + 1, with the bucket's W and not the request's. If fewer other owners remain, all of them: they have every
-/// write except those acknowledged only by this owner or a force-removed one.
+/// The number of other owners that a repair must read: N − W + 1 with the bucket's W, or all if fewer remain. The
+/// remaining owners have every write, except writes acknowledged only by the corrupt or a force-removed owner.
 fn enough(owners: usize, w: u8, others: usize) -> usize {
     let all_but_w = owners.saturating_sub(usize::from(w));
     (all_but_w + 1).min(others).max(1)

@@ -17,7 +17,7 @@ impl<C> Coordinator<C> {
                 Effect::Reply(_, outcome) => {
                     requests_of(kind, &mut counters.requests).count(outcome);
                     counters.slow += u64::from(waited > self.options.slow_after);
-                    // A forwarded read is counted by the node that has coordinated it.
+                    // A forwarded read is counted by the node that coordinated the read.
                     if let Ok(ClientReply::Got(got)) = outcome {
                         counters.siblings.count(got.values.len());
                     }

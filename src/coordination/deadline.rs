@@ -8,14 +8,14 @@ use crate::limits::{FORWARD_AGE_TOLERANCE, REPLY_TRAVEL_SHARE, REPLY_TRAVEL_TIME
 use crate::message::client::RequestError;
 use crate::time::Moment;
 
-/// The time budget for a request whose sender waits for `remaining`, less the travel time of the reply.
+/// The time budget for a request: the sender's `remaining` wait, minus the travel time of the reply.
 pub fn time_to_answer(remaining: Duration) -> Duration {
     remaining - REPLY_TRAVEL_TIME.min(remaining / REPLY_TRAVEL_SHARE)
 }
 
 /// Refuses a forwarded write that was in flight for longer than its client waits (decision 66).
 ///
-/// If the sender is still waiting when the refusal arrives, the cause is clock skew and not a late write.
+/// If the refusal reaches a forwarding node that is still waiting, the write only seemed late because of clock skew.
 pub fn check_forwarded_write(age_ms: u64, remaining: Duration) -> Result<(), RequestError> {
     let offset_ms = age_ms.saturating_sub(remaining.as_millis() as u64);
     let limit_ms = FORWARD_AGE_TOLERANCE.as_millis() as u64;
@@ -29,7 +29,7 @@ pub fn check_forwarded_write(age_ms: u64, remaining: Duration) -> Result<(), Req
 }
 
 impl<C> Coordinator<C> {
-    /// The earliest deadline before `until` of an operation without a reply.
+    /// The earliest deadline before `until` among the operations that have not replied to their client.
     pub fn next_deadline(&self, until: Moment) -> Option<Moment> {
         let waiting = self.operations.iter().map(|operation| &operation.common);
         let deadlines = waiting.filter(|common| !common.is_answered());

@@ -18,6 +18,6 @@ pub enum Effect<C> {
     Forward(NodeId, ForwardItem),
     /// Reply to a client.
     Reply(C, Result<ClientReply, RequestError>),
-    /// Tell the sender of a handoff whether the owner has the record.
+    /// Tell the task that requested a hinted handoff whether the owner now has the record.
     HandedOff(C, Result<usize, ReplicaError>),
 }

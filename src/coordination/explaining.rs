@@ -7,7 +7,7 @@ use crate::message::client::{Explain, ExplainEvent, ExplainStep};
 use crate::node::NodeId;
 use crate::ring::Target;
 
-/// The most events per request: a few for every owner, and some for repairs.
+/// The most events that `explain` logs per request: a few for every owner, and some for repairs.
 const EVENTS_MAX: usize = 128;
 
 pub(super) fn begin(

@@ -1,7 +1,7 @@
 //! Fallbacks: healthy nodes that stand in for owners that can't be reached (Dynamo, section 4.6).
 //!
-//! Fallbacks are chosen in preference list order, so that all coordinators choose the same nodes. Each stores the
-//! record with a hint for its owner, and delivers it later by hinted handoff (`handoff.rs`).
+//! Fallbacks are chosen in preference list order, so that all coordinators choose the same nodes. A fallback stores the
+//! record with a hint for the owner, and delivers the record later by hinted handoff (`handoff.rs`).
 
 use bytes::Bytes;
 
@@ -12,14 +12,14 @@ use crate::quorum::Places;
 use crate::replica::Summary;
 
 impl<C> Step<'_, C> {
-    /// Makes a write's coordinator a fallback if it is not an owner: for the first owner that is down, or else for the
-    /// last owner. Returns the coordinator's place.
+    /// If a write's coordinator is not an owner, makes the coordinator the fallback for the first owner that is down,
+    /// or for the last owner if all are up. Returns the coordinator's place.
     pub(super) fn take_place_of_a_writer(&mut self) -> Option<usize> {
         let last = self.common.replica_set.owners().iter().last();
         self.take_local_place(last)
     }
 
-    /// The same for a read, but `None` if no owner is down: this node may have older data than any owner.
+    /// Makes a read's coordinator a fallback. Returns `None` if no owner is down: the local data may be stale.
     pub(super) fn take_place_of_a_reader(&mut self) -> Option<usize> {
         self.take_local_place(None)
     }
@@ -34,14 +34,14 @@ impl<C> Step<'_, C> {
         Some(local)
     }
 
-    /// Sends a record to the next fallback for an owner. Returns its place.
+    /// Sends a record to the next fallback in place of an owner. Returns the fallback's place.
     pub(super) fn put_to_fallback(&mut self, owner: usize, record: &Bytes) -> Option<usize> {
         let fallback = self.next_fallback()?;
         self.stand_in(fallback, owner);
         self.send_put(fallback, record).ok().map(|()| fallback)
     }
 
-    /// Asks the next fallback for the record that it may hold for an owner. Returns its place.
+    /// Asks the next fallback for the record that it may hold for an owner. Returns the fallback's place.
     pub(super) fn get_from_fallback(
         &mut self,
         owner: usize,
@@ -52,7 +52,7 @@ impl<C> Step<'_, C> {
         self.send_get(fallback, summary).ok().map(|()| fallback)
     }
 
-    /// Owners that have a request in flight and are silent.
+    /// The owners that have a request of this operation in flight and now count as down.
     pub(super) fn stuck(&self) -> Places {
         let in_flight = self.common.puts.or(self.common.gets);
         let mut stuck = in_flight.and(self.common.replica_set.owners());

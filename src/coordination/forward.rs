@@ -1,4 +1,4 @@
-//! Forwarding of a request for a key that this node does not own: an owner coordinates it, or else a fallback.
+//! Forwarding of a request for a key that this node does not own. An owner coordinates the request, or else a fallback.
 
 use super::effect::Effect;
 use super::peers::NoCredit;
@@ -14,18 +14,18 @@ use crate::time::Moment;
 pub(super) struct Forwarding {
     request: EncodedRequest,
     is_write: bool,
-    /// Whether the request may have been sent before it came here.
+    /// Whether the client may have sent the request before, to any node.
     repeated: bool,
     tried: Places,
     /// The owners that have the request and have not replied.
     in_flight: Places,
-    /// When a read is hedged to another owner.
+    /// The time at which a slow read is also sent to another owner (hedged).
     hedge_at: Moment,
     /// Whether an owner was skipped because it had no credits left.
     credits_spent: bool,
-    /// An owner's refusal that may not apply to other owners.
+    /// The error with which one owner refused the request; other owners may still accept the request.
     refusal: Option<RequestError>,
-    /// Whether a write was sent to an owner that may have stored it and will not reply.
+    /// Whether an owner that will never reply may have stored the write.
     may_be_kept: bool,
 }
 
@@ -58,8 +58,8 @@ impl Forwarding {
         !self.is_write
     }
 
-    /// Handles the reply of the coordinating node. If that node could not start the request, the next owner gets it;
-    /// the request id makes the retry safe.
+    /// Handles the reply of the coordinating node. If that node could not start the request, the request is forwarded
+    /// to the next owner; the request id makes the retry safe.
     pub(super) fn on_outcome<C>(
         &mut self,
         from: NodeId,
@@ -95,7 +95,7 @@ impl Forwarding {
         }
     }
 
-    /// Removes an owner from `in_flight`. Returns false if it was not in the set.
+    /// Removes an owner from `in_flight`. Returns false if the owner had no request in flight.
     fn ended<C>(&mut self, owner: NodeId, step: &Step<'_, C>) -> bool {
         let place = step.common.replica_set.place(owner);
         place.is_some_and(|place| self.in_flight.remove(place))
@@ -114,8 +114,8 @@ impl Forwarding {
         self.try_next(step);
     }
 
-    /// Passes a refusal to the client, unless the refusal implies that nothing was written and an earlier owner may
-    /// have stored the write: the client's error must hold for all attempts.
+    /// Passes an owner's refusal to the client. A refusal that means "nothing was written" is not passed on if an
+    /// earlier owner may have stored the write: the client's error must be true of all attempts of the write.
     fn refuse<C>(&self, error: RequestError, step: &mut Step<'_, C>) {
         if self.may_be_kept && !error.leaves_the_outcome_open() {
             return step.unreachable(self.tally());
@@ -150,7 +150,7 @@ impl Forwarding {
         false
     }
 
-    /// The owner with the best state and then the lowest latency, in the local zone if possible. Ties go to the first.
+    /// The next owner to forward to, chosen by health and then by latency; owners in the local zone are preferred.
     fn next_owner<C>(&self, step: &Step<'_, C>) -> Option<usize> {
         let rank = |place: &usize| {
             let owner = step.common.replica_set.node(*place);
@@ -161,7 +161,7 @@ impl Forwarding {
         untried.iter().min_by_key(rank)
     }
 
-    /// Sends the request to the next fallback, unless an owner is merely busy. Returns whether it was sent.
+    /// Sends the request to the next fallback, unless an owner is merely busy. Returns whether the request was sent.
     fn send_to_fallback<C>(&mut self, step: &mut Step<'_, C>) -> bool {
         let quorum = &step.common.quorum;
         let allowed = match self.is_write {
@@ -212,7 +212,7 @@ impl Forwarding {
     }
 }
 
-/// The error of a request that no owner could be asked to coordinate.
+/// The error for a request that could not be forwarded to any owner.
 fn no_owner_up<C>(step: &Step<'_, C>) -> RequestError {
     RequestError::OwnersDown {
         required: 1,

@@ -1,4 +1,4 @@
-//! Refuses a put before it has any effect if too many owners have full disks.
+//! The coordinator refuses a put up front if too many owners have full disks.
 //!
 //! Replicas accept records until half of their disk reserve is used, which allows for gossip delay and read repair.
 
@@ -13,7 +13,7 @@ impl<C> Coordinator<C> {
         let Some(gossip) = &self.gossip else {
             return Ok(());
         };
-        // The local replica has a newer sample of its own disk.
+        // Skip this node: its replica has a newer sample of the disk usage than gossip has.
         let peers = target.readers().iter().filter(|owner| **owner != self.node);
         let mut full = peers.filter_map(|owner| {
             let disk = gossip

@@ -5,13 +5,13 @@
 //!   fallback  the local record ─► puts to all owners, synced ─► the record and its hints are removed
 //! ```
 //!
-//! After a layout change, a record held for a former owner is sent to all current owners, unless their slice clocks
-//! show that they have it.
+//! After a layout change, a record held for a former owner is sent to all current owners, unless the owners' slice
+//! clocks show that they already have the record.
 //!
-//! Hints and records are removed only if the local record is unchanged. A fallback keeps a record that has not reached
-//! all owners, with hints for the owners that lack it. A fallback whose record is corrupt delivers the merge of the
-//! owners' records instead: other copies of the lost writes are on the owners, or have their own hints. If no owner has
-//! the key, the corrupt record stays until the key is written again.
+//! Hints and records are removed only if the local record is unchanged. A fallback keeps a record until all owners have
+//! it, and keeps a hint for each owner that lacks the record. If a fallback's record is corrupt, the fallback delivers
+//! the merge of the owners' records: every other copy of the lost writes is on an owner, or has its own hint. If no
+//! owner has the key, the corrupt record stays until the key is written again.
 
 use std::sync::Arc;
 
@@ -35,17 +35,17 @@ use crate::ring::Target;
 use crate::time::Moment;
 use crate::version::Record;
 
-/// A record to deliver.
+/// A record to deliver by hinted handoff.
 #[derive(Clone, Debug)]
 pub struct Missed {
-    /// The owner that missed the record. If it no longer owns the key, all current owners get the record.
+    /// The owner that missed the record. If this owner no longer owns the key, all current owners get the record.
     pub owner: NodeId,
     pub target: Target,
     /// The dots that all owners have processed, if every owner has reported its clock.
     pub known: Option<Known>,
 }
 
-/// The dots that all owners of a slice have processed durably, and the view under which they owned the slice.
+/// The dots that all owners of a slice have processed durably, and the layout view that defined those owners.
 #[derive(Clone, Debug)]
 pub struct Known {
     pub view: View,
@@ -58,11 +58,10 @@ pub(super) struct Handoff {
     owner: NodeId,
     /// The dots that all owners have processed.
     known: Option<Arc<SliceClock>>,
-    /// The record, once it is sent.
     sent: Option<Bytes>,
     /// The owners that have synced the record.
     held_by: Places,
-    /// The records of the owners, if the local one is corrupt.
+    /// The merge of the owners' records; used only if the local record is corrupt.
     merge: Option<Box<ReadMerge>>,
 }
 
@@ -88,7 +87,7 @@ impl<C> Coordinator<C> {
         // The owners may have changed since the hint was read.
         target.placement = self.ring.placement(target.stored.slice());
         target.placement = target.placement.held_by(self.node);
-        // The hint is removed when the owner's disk has the record, whatever the bucket's durability.
+        // The owner must sync the record before the hint is removed, whatever the bucket's durability.
         let (one, view) = (QuorumKind::Count(1), self.ring.layout().view());
         let quorum = Quorum {
             r: one,
@@ -159,7 +158,7 @@ impl Handoff {
             reply if !step.is_local(place) => self.got_of_owner(place, reply, step),
             RecordReply::Record(record) => self.send(record, step),
             RecordReply::Failed(error) => Err(error),
-            // The record was removed once all owners had it, and this hint was written later.
+            // A stale hint: it was written after the record had been delivered to all owners and removed.
             RecordReply::Absent => {
                 self.forget_hint(step);
                 Ok(())
@@ -178,7 +177,7 @@ impl Handoff {
         owners.try_for_each(|owner| step.send_get(owner, None))
     }
 
-    /// Sends the merge once all owners have replied.
+    /// Handles an owner's reply, and sends the merged record once all owners have replied.
     fn got_of_owner<C>(
         &mut self,
         place: usize,
@@ -197,7 +196,7 @@ impl Handoff {
         }
         merge.update(step.common.target.bucket.conflict);
         if merge.record().history().is_empty() {
-            // No owner has a replacement, so the corrupt record stays for the operator to inspect.
+            // No owner has a record of the key, so the corrupt record stays for the operator to inspect.
             return Err(ReplicaError::Corrupt);
         }
         let merged = merge.encoded();
@@ -227,12 +226,12 @@ impl Handoff {
             others.remove(owner);
             Self::send_to(owner, &record, step)?;
         } else if others.is_empty() {
-            // The hint is for a former owner and this node is a current one, so the owners have the record.
+            // The hint names a former owner, and this node is the only current owner: nothing has to be sent.
             self.sent = Some(record);
             self.conclude_as(vec![self.owner], Places::default(), step);
             return Ok(());
         }
-        // An owner that can't be sent the record gets a hint.
+        // If the send to an owner fails, that owner gets a hint.
         let sent = others
             .iter()
             .map(|other| Self::send_to(other, &record, step));
@@ -289,7 +288,7 @@ impl Handoff {
         }
     }
 
-    /// Removes a hint without a record.
+    /// Removes a hint whose record no longer exists.
     fn forget_hint<C>(&self, step: &mut Step<'_, C>) {
         let delivery = Delivery {
             record: Bytes::new(),
@@ -303,7 +302,7 @@ impl Handoff {
         step.execute(Action::Delivered(Box::new(delivery)));
     }
 
-    /// Changes the hints once all owners have replied.
+    /// Once all owners have replied, updates the hints to name only the owners that still lack the record.
     fn conclude<C>(&mut self, last: Result<(), ReplicaError>, step: &mut Step<'_, C>) {
         if self.held_by.is_empty() {
             return finish(last, step);
@@ -314,7 +313,7 @@ impl Handoff {
         };
         let mut held_by = nodes_in(self.held_by, step);
         if !held_by.contains(&self.owner) && !nodes_in(missed_by, step).contains(&self.owner) {
-            // The hint's node no longer owns the key.
+            // Remove the hint: the node that it names no longer owns the key.
             held_by.push(self.owner);
         }
         self.conclude_as(held_by, missed_by, step);
@@ -326,7 +325,7 @@ impl Handoff {
         };
         let delivery = Delivery {
             record: match self.merge {
-                // The merge was sent instead of the corrupt local record.
+                // The merge of the owners' records was sent instead of the corrupt local record.
                 Some(_) => Bytes::new(),
                 None => record,
             },

@@ -1,7 +1,7 @@
 //! Recording of hints after a write that some owners have missed (REPLICATION.md, section 7).
 //!
-//! The coordinator's own replica stores the hints, since it holds the record. They are written once no other request of
-//! the write is in flight.
+//! The coordinator's own replica stores the hints, since it holds the record. The hints are written once the write has
+//! no more replica requests in flight.
 
 use super::step::Step;
 use crate::quorum::Places;
@@ -44,14 +44,14 @@ impl Hinting {
         let ReplicaReply::Stored(outcome) = reply else {
             return;
         };
-        // Only a restart needs a retry: a store failure stops the node, and no other error applies to hints.
+        // Retry the hints only after a replica restart: the only other error is a store failure, which stops the node.
         if step.put_ended(place) && outcome == Err(ReplicaError::Restarted) {
             self.record(step);
         }
     }
 }
 
-/// Whether an owner that failed with this error needs a hint. Overload creates none: hints would add load.
+/// Whether an owner that failed with this error needs a hint. An overloaded owner gets no hint: hints add load.
 pub(super) fn needs_a_hint(error: &ReplicaError) -> bool {
     match error {
         ReplicaError::Unreachable

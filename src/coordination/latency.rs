@@ -1,15 +1,15 @@
-//! The observed p95 of replies, for hedging.
+//! The observed 95th percentile of reply latency, which decides when a read is hedged.
 
 use std::time::Duration;
 
-/// A running quantile estimate. Each sample moves it up by nineteen steps or down by one, so it converges where one
-/// sample in twenty is above it (Robbins-Monro stochastic approximation).
+/// A running estimate of the 95th percentile. A larger sample raises the estimate by 19 steps and a smaller sample
+/// lowers it by one, so it converges where 1 sample in 20 is larger (Robbins-Monro stochastic approximation).
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ObservedP95 {
     micros: f64,
 }
 
-/// The step per sample, as a fraction of the estimate.
+/// The size of one step of the p95 estimate, as a fraction of the estimate.
 const STEP: f64 = 0.02;
 
 impl ObservedP95 {

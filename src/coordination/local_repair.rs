@@ -1,7 +1,7 @@
 //! The repair of a local record that anti-entropy or the scrub has found corrupt.
 //!
-//! A read repair is not enough: an owner that is still receiving or rebuilding its slice serves no reads, and can't
-//! finish while it has a corrupt record.
+//! Read repair is not enough: an owner serves no reads during the transfer or rebuild of a slice, and a corrupt record
+//! blocks that transfer or rebuild.
 
 use std::time::Duration;
 
@@ -18,10 +18,10 @@ use crate::quorum::{Quorum, QuorumKind};
 use crate::ring::Target;
 use crate::time::Moment;
 
-/// The timeout of the reply. The repair continues after it.
+/// How long the requesting task waits for a reply. The repair continues after this timeout.
 const WAIT_MAX: Duration = Duration::from_secs(5);
 
-/// The repair counts replies by its own rule.
+/// A placeholder: the repair of a corrupt record counts its replies without a quorum.
 const NO_QUORUM: Quorum = Quorum {
     r: QuorumKind::Count(1),
     w: QuorumKind::Count(1),
@@ -31,7 +31,7 @@ const NO_QUORUM: Quorum = Quorum {
 };
 
 impl<C> Coordinator<C> {
-    /// Replaces the local record with the merge of the other owners' records. Replies once those reads have ended.
+    /// Replaces the local record with the merge of the other owners' records. Replies once the owners are read.
     pub fn repair_local(
         &mut self,
         client: C,
@@ -44,7 +44,7 @@ impl<C> Coordinator<C> {
         let can_start = self.operations.len() < OPERATIONS_MAX
             && !failpoints::is_planted(PlantedBug::LeaveTheCorrupt);
         let Some(local) = local.filter(|_| can_start) else {
-            // The next exchange or scrub finds the record again, if this node still owns it.
+            // The next exchange or scrub finds the corrupt record again, if this node still owns the key.
             return effects.push(Effect::Reply(client, Err(RequestError::overloaded())));
         };
         let view = self.ring.layout().view();

@@ -1,4 +1,4 @@
-//! The coordinator of one shard: requests, replies and time in, effects out.
+//! The coordinator of one shard: a state machine that turns requests, replies and time into effects.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,7 +35,7 @@ use crate::version::{ContextSecret, Stamp};
 pub struct Coordinator<C> {
     pub(super) node: NodeId,
     pub(super) ring: Arc<Ring>,
-    /// `None` until the clock offsets to the peers are measured.
+    /// The offsets of the peers' clocks; `None` until they are measured.
     pub(super) clocks: Arc<Option<ClockOffsets>>,
     pub(super) secret: ContextSecret,
     pub(super) options: CoordinatorOptions,
@@ -49,7 +49,7 @@ pub struct Coordinator<C> {
 }
 
 impl<C> Coordinator<C> {
-    /// The start number must be unique among the coordinators of this process.
+    /// `start` must be unique among the coordinators of this process.
     pub fn new(
         node: NodeId,
         shard: ShardId,
@@ -73,17 +73,17 @@ impl<C> Coordinator<C> {
         }
     }
 
-    /// The ring for new requests. The caller keeps it up to date.
+    /// The ring for new requests. The caller keeps the ring up to date.
     pub fn ring_mut(&mut self) -> &mut Arc<Ring> {
         &mut self.ring
     }
 
-    /// The offsets of the peers' clocks. The caller keeps them up to date.
+    /// The offsets of the peers' clocks. The caller keeps the offsets up to date.
     pub fn clocks_mut(&mut self) -> &mut Arc<Option<ClockOffsets>> {
         &mut self.clocks
     }
 
-    /// The heartbeats of the peers. The caller keeps them up to date.
+    /// The heartbeats of the peers. The caller keeps the heartbeats up to date.
     pub fn gossip_mut(&mut self) -> &mut Option<Arc<Gossip>> {
         &mut self.gossip
     }
@@ -97,7 +97,7 @@ impl<C> Coordinator<C> {
         self.counters
     }
 
-    /// Continues from the counters of an earlier coordinator.
+    /// Takes over the stats counters of the coordinator that ran before a restart.
     pub fn count_on(&mut self, earlier: CoordinatorCounters) {
         self.counters += earlier;
     }
@@ -145,7 +145,7 @@ impl<C> Coordinator<C> {
         });
     }
 
-    /// Handles the outcome of a put at another owner, which replied under `view`.
+    /// Handles the outcome of a put at another owner. `view` is that owner's view of the layout when it replied.
     pub fn on_stored(
         &mut self,
         from: NodeId,
@@ -161,7 +161,7 @@ impl<C> Coordinator<C> {
         });
     }
 
-    /// Handles the stamp that outranked a put at another owner. It arrives before the put's outcome.
+    /// Handles an owner's notice that a put lost to a newer stamp. The notice arrives before the put's outcome.
     pub fn on_outranked(
         &mut self,
         from: NodeId,
@@ -175,7 +175,7 @@ impl<C> Coordinator<C> {
         });
     }
 
-    /// Handles the record of another owner, which replied under `view`.
+    /// Handles another owner's reply to a get. `view` is that owner's view of the layout when it replied.
     pub fn on_got(
         &mut self,
         from: NodeId,
@@ -211,9 +211,9 @@ impl<C> Coordinator<C> {
         self.peers.up(peer);
     }
 
-    /// Notes that the link to a peer is down: requests in flight to it get no reply.
+    /// Notes that the link to a peer is down: requests in flight to the peer get no reply.
     pub fn on_peer_down(&mut self, peer: NodeId, now: Moment, effects: &mut Vec<Effect<C>>) {
-        // Must come first, or an operation could retry the same peer.
+        // Mark the peer as down first, or an operation could retry the same peer.
         self.peers.down(peer, now);
         for id in self
             .operations
@@ -225,7 +225,7 @@ impl<C> Coordinator<C> {
         }
     }
 
-    /// Notes that this shard's replica has restarted: its commands in flight are lost.
+    /// Notes that this shard's replica has restarted: the replica's commands in flight are lost.
     pub fn on_replica_restarted(&mut self, now: Moment, effects: &mut Vec<Effect<C>>) {
         let (node, restarted) = (self.node, ReplicaError::Restarted);
         for id in self.operations.ids_where(|_| true) {
@@ -235,7 +235,7 @@ impl<C> Coordinator<C> {
         }
     }
 
-    /// Notes that this shard's replica has lost a record: writes in flight can't count it.
+    /// Notes that this shard's replica has lost a record: writes in flight must not count the local copy.
     pub fn on_record_lost(&mut self, key: &StoredKey, now: Moment, effects: &mut Vec<Effect<C>>) {
         let concerns = |operation: &Operation<C>| operation.common.target.stored == *key;
         for id in self.operations.ids_where(concerns) {
@@ -247,7 +247,7 @@ impl<C> Coordinator<C> {
         }
     }
 
-    /// Runs the failure detector, times out requests, and hedges slow reads. Call it every few milliseconds.
+    /// Runs the failure detector, times out requests, and hedges slow reads. Call `sweep` every few milliseconds.
     pub fn sweep(&mut self, now: Moment, effects: &mut Vec<Effect<C>>) {
         let detector = &mut self.peers.detector;
         let gossip = self.gossip.as_ref();
@@ -320,7 +320,7 @@ impl<C> Coordinator<C> {
         self.end_step(id, now, effects);
     }
 
-    /// Frees what an operation no longer needs, and starts the write that a blind put has waited for.
+    /// Frees the memory that an operation no longer needs, and starts the write of a blind put after its read.
     fn end_step(&mut self, id: OperationId, now: Moment, effects: &mut Vec<Effect<C>>) {
         let Some(operation) = self.operations.get_mut(id) else {
             return;

@@ -1,4 +1,4 @@
-//! Coordination: one get, put or delete of a client as a state machine over its owners.
+//! Coordination: each get, put or delete of a client runs as a state machine that talks to the key's owners.
 //!
 //! ```text
 //!   write    local replica mints and queues ─► record to the other owners ─► W places ─► reply
@@ -12,9 +12,9 @@
 //!   handoff  a hint's record to its owner, synced ─► the hint is removed
 //! ```
 //!
-//! Operations live in a slab, under ids that are never reused. A reply counts for the place of its sender, once, and
-//! only if a request to that place is in flight. An operation outlives its reply to the client until nothing is in
-//! flight: late replies still trigger read repair, and credits are released exactly once.
+//! Operations live in a slab, under ids that are never reused. A replica's reply counts once, and only if a request to
+//! that replica is in flight. After replying to the client, an operation stays until none of its requests is in flight:
+//! late replies still trigger read repair, and credits are released exactly once.
 
 mod blind_put;
 mod corrupt_repair;

@@ -31,7 +31,7 @@ pub(super) enum State {
 }
 
 impl<C> Operation<C> {
-    /// Whether no client waits for it and nothing is in flight.
+    /// Whether the client has its reply, and no request of the operation is in flight.
     pub(super) fn is_over(&self) -> bool {
         let forwarding = matches!(&self.state, State::Forward(forward) if forward.is_in_flight());
         self.common.is_over() && !forwarding
@@ -45,8 +45,8 @@ impl<C> Operation<C> {
             || place.is_some_and(|place| in_flight.contains(place))
     }
 
-    /// Whether a sweep must visit the operation: it is past its deadline, a read that may be hedged, or a write with an
-    /// overdue acknowledgement.
+    /// Whether a sweep must visit the operation: its deadline has passed, or it is a read that may be hedged, or it is
+    /// a write with an overdue acknowledgement.
     pub(super) fn is_due(&self, now: Moment, silent_after: Duration) -> bool {
         let slow = match &self.state {
             State::Read(_) => true,
@@ -68,8 +68,8 @@ impl State {
         let Some(place) = step.common.replica_set.place(from) else {
             return;
         };
-        // A record found corrupt during a repair is left to the next operation on the key: the other owners' replies
-        // may predate the corruption.
+        // If a further record is found corrupt during a repair, the next operation on the key repairs that record: the
+        // replies of the other owners may predate the corruption.
         let of_owner = step.common.replica_set.is_owner(place);
         if of_owner && is_corrupt(&reply) && !matches!(self, Self::CorruptRepair(_)) {
             step.common.corrupt.insert(place);
@@ -111,7 +111,7 @@ impl State {
         match self {
             Self::Read(read) if late => read.time_out(step),
             Self::Read(read) if is_old => {
-                // After a pause of this node, this may be the read's first sweep.
+                // Hedge too: if this node was paused, no earlier sweep may have seen the read.
                 read.hedge(step);
                 read.on_silence(step);
             }
@@ -126,8 +126,8 @@ impl State {
         }
     }
 
-    /// Once an operation is over, records hints for the owners that missed it, then repairs the corrupt records that it
-    /// found.
+    /// Once an operation is over, records hints for the owners that missed its write, and then repairs any corrupt
+    /// records that the operation found.
     pub(super) fn follow_up<C>(&mut self, step: &mut Step<'_, C>) {
         if !step.common.is_over() {
             return;

@@ -8,14 +8,14 @@ use crate::failure::DetectorOptions;
 
 #[derive(Clone, Copy, Debug)]
 pub struct CoordinatorOptions {
-    /// A write attempt whose stamp is older than this is refused. Tombstone GC relies on this limit.
+    /// Writes with a stamp older than this age are refused. Tombstone GC relies on this limit.
     pub attempt_age_max: Duration,
     /// How many owners a read asks at first.
     pub read_fanout: ReadFanout,
     /// The shortest time before a slow read asks other owners.
     pub hedge_min: Duration,
     pub hedge_max: Duration,
-    /// The silence after which a peer counts as down.
+    /// The time without a reply after which a peer counts as down.
     pub silent_after: Duration,
     /// The reply latency that counts as slow.
     pub slow_after: Duration,
@@ -26,7 +26,7 @@ impl CoordinatorOptions {
         p95.get().clamp(self.hedge_min, self.hedge_max)
     }
 
-    /// The wait before a forwarded read is hedged. It leaves the coordinating owner time to hedge its own reads.
+    /// The wait before a forwarded read is hedged. The wait gives the coordinating owner time to hedge its own reads.
     pub(super) fn forward_hedge_after(&self) -> Duration {
         2 * self.hedge_max
     }

@@ -8,16 +8,16 @@ use crate::limits::{FORWARD_CREDIT_BYTES, FORWARD_CREDITS, REPLICA_CREDIT_BYTES,
 use crate::node::NodeId;
 use crate::time::Moment;
 
-/// The credits of one peer by class: a class never waits for another's credits.
+/// The credits of one peer. Replica requests and forwarded requests have separate credits, and never block each other.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PeerCredits {
     /// Replica requests in flight.
     pub replica: u32,
-    /// The bytes of those replica requests.
+    /// The bytes of the replica requests in flight.
     pub replica_bytes: usize,
     /// Forwarded requests in flight.
     pub forward: u32,
-    /// The bytes of those forwarded requests.
+    /// The bytes of the forwarded requests in flight.
     pub forward_bytes: usize,
 }
 
@@ -27,7 +27,7 @@ pub(super) struct Peers {
     pub(super) detector: Detector,
 }
 
-/// The reason why a peer gets no request.
+/// The reason why a request can't be sent to a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum NoCredit {
     Down,
@@ -56,7 +56,7 @@ impl Peers {
         self.detector.link_up(node);
     }
 
-    /// The link is down: its requests get no replies, and their credits are released.
+    /// Notes that a peer's link is down: requests to the peer get no replies, and their credits are released.
     pub(super) fn down(&mut self, node: NodeId, now: Moment) {
         self.credits.remove(&node);
         self.detector.link_down(node, now);
@@ -99,7 +99,7 @@ impl Peers {
         Ok(())
     }
 
-    /// Whether background work may use a peer's credits. It gets only the first quarter; the rest is for clients.
+    /// Whether background work may send to a peer. Background work may use only the first quarter of the credits.
     pub(super) fn has_room_for_background(&self, node: NodeId) -> bool {
         let credits = self.credits_of(node);
         self.is_linked(node)
@@ -115,7 +115,7 @@ impl Peers {
         self.detector.replied(node, Class::Replica, waiting, now);
     }
 
-    /// As with replica requests, a request larger than the remaining credits is sent if any credits are left.
+    /// Takes the credits for a forwarded request. The request may exceed the remaining credits, if any are left.
     pub(super) fn take_forward(
         &mut self,
         node: NodeId,
@@ -176,7 +176,7 @@ impl PeerCredits {
         if free { Ok(()) } else { Err(NoCredit::Spent) }
     }
 
-    /// Checks the credits as if both classes shared them.
+    /// Checks the credits as if replica requests and forwarded requests shared them.
     fn check_shared(&self) -> Result<(), NoCredit> {
         let bytes = self.replica_bytes + self.forward_bytes;
         let free = self.in_flight() < REPLICA_CREDITS && bytes < REPLICA_CREDIT_BYTES;

@@ -57,7 +57,7 @@ impl Work {
         }
     }
 
-    /// Like `required`, including the majorities per zone.
+    /// The number of replicas that must reply, including the majorities that a zone quorum needs.
     pub(super) fn required_by_zone(&self, target: &Target, quorum: &Quorum) -> u8 {
         let readers = u8::try_from(target.readers().len()).unwrap_or(u8::MAX);
         let readers = target.zones.with_lost(Places::first(readers));
@@ -71,7 +71,7 @@ impl Work {
         by_zone.into_iter().fold(self.required(quorum), u8::max)
     }
 
-    /// The quorum kind of each step of the request.
+    /// The consistency levels of the request: r for a read, w for a write, and both for a blind put.
     pub(super) fn kinds(&self, quorum: &Quorum) -> [QuorumKind; 2] {
         match self {
             Self::Read(_) => [quorum.r; 2],
@@ -111,7 +111,7 @@ impl<C> Coordinator<C> {
         target.zones = self.zones(&target, &quorum, node);
         let mut work = self.work(request, &target, wall)?;
         if request.deadline <= now {
-            // The client may have retried by now, and received that reply.
+            // The request has expired: the client may already have retried it and received a reply.
             return Err(RequestError::TimedOut {
                 required: work.required_by_zone(&target, &quorum),
                 acknowledged: 0,
@@ -155,7 +155,7 @@ impl<C> Coordinator<C> {
         })
     }
 
-    /// The owners by zone from the perspective of `node`, in as much detail as the quorum needs.
+    /// Groups the owners by zone, with the zone of `node` as the local zone, as far as the quorum needs zones.
     fn zones(&self, target: &Target, quorum: &Quorum, node: NodeId) -> Zones {
         let (layout, owners) = (self.ring.layout(), target.owners());
         match quorum.is_by_zone() {
@@ -167,8 +167,8 @@ impl<C> Coordinator<C> {
         }
     }
 
-    /// A forwarded write may arrive before clock offsets are first measured. This node stamps no write until it knows
-    /// its own offset.
+    /// Checks this node's clock before a write is stamped. A node stamps no write until its clock offset is measured,
+    /// and a forwarded write may arrive before the first measurement.
     fn check_clock(&self, now: Moment, wall: WallTime) -> Result<(), RequestError> {
         let unknown = || RequestError::NotServing {
             node: self.node,
@@ -191,7 +191,7 @@ impl<C> Coordinator<C> {
             KeyRequest::Put(put) => self.put(put, target, wall)?,
             KeyRequest::Delete(delete) => self.delete(delete, target, wall)?,
         };
-        // In last-writer-wins buckets timestamps decide, so retries need no marking.
+        // In last-writer-wins buckets timestamps decide conflicts, so a retry need not be marked as repeated.
         write.repeated = request.repeated && target.bucket.conflict != ConflictRule::Lww;
         let refuses = target.bucket.conflict == ConflictRule::Refuse;
         let reads_first = refuses && write.value.is_some() && write.context.is_empty();

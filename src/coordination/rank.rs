@@ -1,4 +1,4 @@
-//! Whether a last-writer-wins write has to be stamped again (decision 72).
+//! Whether a last-writer-wins write has lost to a newer stamp, and must be retried with a new stamp (decision 72).
 
 use crate::failpoints::{self, PlantedBug};
 use crate::replica::ClientWrite;
@@ -8,19 +8,19 @@ use crate::version::Stamp;
 /// How far a stamp may be ahead of the coordinator's time before it counts as a future stamp.
 const STAMP_LEAD_MS: u64 = 1_000;
 
-/// The stamps that have outranked a last-writer-wins write within its quorum.
+/// The newer stamps to which a last-writer-wins write has lost on the replicas of its quorum.
 #[derive(Debug)]
 pub(super) struct Rank {
-    /// The cluster time when the attempt began.
+    /// The cluster time at which this attempt of the write began.
     now: WallTime,
-    /// The lowest winning stamp that makes the client restamp the write.
+    /// The client must restamp the write only if the write loses to a stamp that is at least this high.
     least: Option<Stamp>,
     winner: Option<Stamp>,
 }
 
 impl Rank {
-    /// An earlier attempt of a `repeated` write may have been read and replaced since. Only a future stamp proves that
-    /// the winner is not such a later write.
+    /// An earlier attempt of a `repeated` write may have been read and overwritten since, and must stay overwritten. A
+    /// `repeated` write is therefore restamped only if it loses to a stamp in the future.
     pub(super) fn new(write: &ClientWrite, repeated: bool) -> Self {
         let may_be_restamped = write.issued.is_some_and(|issued| !issued.is_final)
             && !write.deletes_what_it_saw()

@@ -1,5 +1,5 @@
-//! Reachable replicas of a key: whether a request can reach its quorum, and who coordinates it if no owner
-//! is up.
+//! Reachable replicas of a key: whether a request can reach its quorum, and which node coordinates the request if no
+//! owner is up.
 
 use super::machine::Coordinator;
 use super::peers::NoCredit;
@@ -37,8 +37,8 @@ impl<C> Coordinator<C> {
                 .is_some_and(|place| forwarded || self.reachable(&nodes[..place]).answering == 0)
     }
 
-    /// Refuses a request that can't reach its quorum before it has any effect. Returns whether the quorum
-    /// needs silent replicas: they may reply in time, since a disk that stalls looks the same.
+    /// Refuses a request up front if it can't reach its quorum. Returns whether the quorum needs silent replicas. A
+    /// silent replica may still reply in time: its disk may only have stalled.
     pub(super) fn check_quorum(
         &self,
         target: &Target,
@@ -57,7 +57,7 @@ impl<C> Coordinator<C> {
         Ok(self.check_zones(joint, target, work, quorum)? || needs_silent)
     }
 
-    /// Checks the majorities by zone among the owners in one epoch.
+    /// Checks that enough owners of one epoch are reachable for the majority in each required zone.
     fn check_zones(
         &self,
         owners: Places,
@@ -75,7 +75,7 @@ impl<C> Coordinator<C> {
         Ok(needs_silent)
     }
 
-    /// Checks the quorum of the owners in one epoch.
+    /// Checks that enough owners of one epoch are reachable for the quorum.
     fn check_owners(
         &self,
         nodes: &[NodeId],
@@ -97,7 +97,7 @@ impl<C> Coordinator<C> {
         judge((required, of_owners), (all, owners), all_owners)
     }
 
-    /// The reachable owners, and fallbacks for the others.
+    /// Counts the reachable owners, plus the fallbacks that can stand in for unreachable owners.
     fn with_fallbacks(&self, owners: Reachable, n: usize, target: &Target) -> Reachable {
         let fallbacks = self.reachable(&target.placement.nodes[target.owners().len()..]);
         // A busy owner gets no fallback: overload is not an outage.
@@ -125,7 +125,7 @@ impl<C> Coordinator<C> {
     }
 }
 
-/// Checks that enough replicas, and enough owners among them, are reachable. Returns whether silent ones are needed.
+/// Checks that enough replicas, and enough owners, are reachable. Returns whether the quorum needs silent replicas.
 fn judge(
     (required, of_owners): (u8, u8),
     (all, owners): (Reachable, Reachable),

@@ -1,5 +1,5 @@
-//! Get (REPLICATION.md, section 4): reads the local replica, then sends its summary to the other owners (a digest
-//! read), and hedges if they are slow. If replies differ, the read continues in `read_repair.rs`.
+//! Get (REPLICATION.md, section 4): the coordinator reads its own replica, sends a digest read to the other owners, and
+//! hedges if they are slow. If the replies differ, the read continues in `read_repair.rs`.
 
 use super::read_merge::{ReadMerge, Verdict};
 use super::read_repair::ReadRepair;
@@ -20,11 +20,11 @@ use crate::version::History;
 pub(super) struct Read {
     /// The owners that have replied.
     tracker: Tracker,
-    /// The history that the reply has to cover, from the client's context.
+    /// The history in the client's context, which the result of the read must cover.
     seen: History,
     proof: Proof,
     notfound_ok: bool,
-    /// The number of dots missing from the replies when the local replica was last asked for a proof.
+    /// The number of the context's dots that the replies lacked at the last `Proof`.
     unproven: usize,
     merge: ReadMerge,
     asked: Places,
@@ -35,17 +35,17 @@ pub(super) struct Read {
     stopwatch: Stopwatch,
     /// The read repair; `None` unless replies have differed.
     repair: Option<ReadRepair>,
-    /// The blind put that waits for the result.
+    /// The blind put that waits for the result of this read.
     blind_put: Option<Box<ClientWrite>>,
 }
 
-/// The check that the local replica has processed the client's context. Once all owners have processed a delete, its
-/// tombstone is purged, and no reply can cover that context.
+/// The check that the local replica has processed the writes in the client's context. The check is needed after
+/// tombstone GC: once a tombstone is purged, no owner's record covers a context that includes the delete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Proof {
     Idle,
     Asked,
-    /// The proof has succeeded, and the local record is read again: the first reply may predate the proof.
+    /// The check has succeeded, and the local record is read again: the first local read may predate the check.
     Reading,
 }
 
@@ -80,7 +80,7 @@ impl Read {
         read
     }
 
-    /// Reads for a blind put, which continues with the result.
+    /// Starts the read that precedes a blind put.
     pub(super) fn start_for<C>(put: Box<ClientWrite>, step: &mut Step<'_, C>) -> Self {
         Self {
             blind_put: Some(put),
@@ -125,7 +125,7 @@ impl Read {
         }
     }
 
-    /// Asks the remaining owners once the first ones are slow.
+    /// Asks the remaining owners if the owners that were asked first are slow.
     pub(super) fn hedge<C>(&mut self, step: &mut Step<'_, C>) {
         if self.hedged || step.now < self.hedge_at || self.repair.is_some() {
             return;
@@ -189,7 +189,7 @@ impl Read {
         }
         if let Some(repair) = &mut self.repair {
             // A reply that arrives during a read repair is deferred: its new versions are on too few owners to be
-            // returned. If it equals the merged record, it counts as an acknowledgement of the repair.
+            // returned. A reply that equals the merged record counts as an acknowledgement of the repair.
             if self.merge.holds_merged(place) {
                 repair.acknowledge(place, step);
                 self.settle_repair(step);
@@ -215,14 +215,14 @@ impl Read {
             return;
         }
         if *error == ReplicaError::Overloaded && step.is_local(place) {
-            // Whole records from the other owners would cost more than the local one.
+            // Don't ask the other owners: their whole records would cost even more than the local record.
             return step.reply(Err(RequestError::overloaded()));
         }
         self.ask_enough(step);
         self.settle(step);
     }
 
-    /// Asks as many owners as the quorum needs, and fallbacks in place of those that have failed.
+    /// Asks as many owners as the quorum needs, and fallbacks in place of owners that have failed.
     fn ask_enough<C>(&mut self, step: &mut Step<'_, C>) {
         let all = step.options.read_fanout == ReadFanout::All;
         for worst in [PeerState::Up, PeerState::Slow, PeerState::Down] {
@@ -241,8 +241,8 @@ impl Read {
         self.ask_fallbacks(lost, Places::default(), step);
     }
 
-    /// The places from which more replicas must be asked. Empty if the replicas already asked, without the silent
-    /// owners, can meet the quorum.
+    /// The places among which the read must ask more replicas. Empty if the replicas already asked can meet the quorum
+    /// without the silent owners.
     fn lacking<C>(&self, silent: Places, step: &Step<'_, C>) -> Places {
         self.tracker.lacking(step.common.gets.without(silent))
     }
@@ -279,7 +279,7 @@ impl Read {
         !silent.is_empty()
     }
 
-    /// Sends a get. Returns false if the owner can't be asked: it counts as failed then.
+    /// Sends a get to an owner. If the get can't be sent, counts the owner as failed and returns false.
     fn ask<C>(&mut self, place: usize, step: &mut Step<'_, C>) -> bool {
         self.asked.insert(place);
         let sent = step.send_get(place, self.summary);
@@ -311,7 +311,7 @@ impl Read {
         }
     }
 
-    /// With enough replies, checks that they agree and cover the client's context.
+    /// Once the read has enough replies, checks that the replies agree and cover the client's context.
     fn conclude<C>(&mut self, step: &mut Step<'_, C>) {
         if matches!(self.proof, Proof::Asked | Proof::Reading) {
             return;
@@ -329,7 +329,7 @@ impl Read {
         self.settle_repair(step);
     }
 
-    /// Asks the local replica whether it has processed the dots that the replies lack; failing that, asks more owners.
+    /// Asks the local replica whether it has processed the context's dots that the replies lack, or asks more owners.
     fn prove<C>(&mut self, step: &mut Step<'_, C>) {
         let local = step.local_place().filter(|local| {
             let is_owner = step.common.replica_set.is_owner(*local);
@@ -357,11 +357,11 @@ impl Read {
         self.settle(step);
     }
 
-    /// Asks all remaining owners. If none can be asked, asks silent owners and fallbacks: a fallback may hold writes
-    /// for an owner that was down.
+    /// Asks all remaining owners. If no owner is left to ask, asks silent owners and fallbacks: a fallback may hold
+    /// writes for an owner that was down.
     fn ask_on<C>(&mut self, step: &mut Step<'_, C>) {
         let in_flight = step.common.gets;
-        // Also with a zone quorum: an owner in another zone may cover the client's context.
+        // Ask all zones even for a zone quorum: an owner in another zone may cover the client's context.
         self.ask_each(step.common.replica_set.readers().without(self.asked), step);
         if step.common.gets == in_flight {
             self.ask_silent(step);
@@ -399,7 +399,7 @@ impl Read {
             Err(error) => step.note_failure(place, error),
         }
         let Some(repair) = &mut self.repair else {
-            // The replica has restarted before it could prove anything.
+            // The local replica restarted before it could check the dots.
             return self.proven(false, step);
         };
         repair.stored(place, outcome.is_ok(), &mut self.merge, step);
@@ -421,7 +421,7 @@ impl Read {
         self.repair_late(step);
     }
 
-    /// Repairs the owners that lack versions from late replies. No client waits for this repair.
+    /// Repairs the owners that lack versions which arrived in late replies. No client waits for this repair.
     fn repair_late<C>(&mut self, step: &mut Step<'_, C>) {
         let rule = step.common.target.bucket.conflict;
         let dropped =
@@ -444,8 +444,8 @@ impl Read {
     }
 }
 
-/// Whether to ask an owner in the pass for the state `worst`, after the passes for better states. An owner that is up
-/// but whose last read was late waits for the second pass.
+/// Whether to ask an owner now. Owners are asked in passes, healthiest first, and `worst` is the worst peer state that
+/// the current pass accepts. An owner that is up but was late for its last read waits for the second pass.
 fn is_next<C>(place: usize, worst: PeerState, step: &mut Step<'_, C>) -> bool {
     let owner = step.common.replica_set.node(place);
     let detector = &mut step.peers.detector;

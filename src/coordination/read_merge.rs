@@ -1,4 +1,4 @@
-//! The merge of the records that the owners of a key have replied with.
+//! The merge of the records that a key's owners have returned to a read.
 
 use bytes::Bytes;
 
@@ -13,13 +13,13 @@ pub(super) enum Verdict {
     Differ,
 }
 
-/// The replies by place, and their merge.
+/// The replies of a read by place, and the merge of their records.
 #[derive(Debug, Default)]
 pub(super) struct ReadMerge {
     replies: Vec<Reply>,
     /// The digest that was sent to the other owners.
     compared: Option<Digest>,
-    /// The merge as of the last update.
+    /// The merged record as of the last call of `update`.
     merged: Record,
     encoded: Option<Bytes>,
     merged_digest: Option<Digest>,
@@ -29,9 +29,9 @@ pub(super) struct ReadMerge {
 #[derive(Debug)]
 struct Reply {
     place: usize,
-    /// `None` if the owner has no record, or its record does not decode.
+    /// The record's digest; `None` if the owner has no record, or its record does not decode.
     digest: Option<Digest>,
-    /// Also `None` if the reply was `Same`.
+    /// The owner's record; `None` if there is no digest, or the owner replied `Same`.
     record: Option<Bytes>,
     same: bool,
     undecodable: bool,
@@ -74,7 +74,7 @@ impl ReadMerge {
         self.compared
     }
 
-    /// Notes that the merged record was sent to a place, which then no longer counts as stale.
+    /// Notes that the merged record was sent to a replica, so that the replica no longer counts as stale.
     pub(super) fn sent_merged(&mut self, place: usize) {
         let merged = self.merged_digest;
         let sent = self.replies.iter_mut().filter(|reply| reply.place == place);
@@ -85,12 +85,12 @@ impl ReadMerge {
         self.reply(place).is_some()
     }
 
-    /// Whether a reply has come since the last update.
+    /// Whether a reply has arrived since the last call of `update`.
     pub(super) fn has_news(&self) -> bool {
         self.merged_replies < self.replies.len()
     }
 
-    /// Merges the replies received so far. Cheap if all are equal.
+    /// Merges the replies received so far. The merge is cheap if all replies are equal.
     pub(super) fn update(&mut self, rule: ConflictRule) -> Verdict {
         let before = self.merged_digest;
         for at in self.merged_replies..self.replies.len() {
@@ -117,8 +117,8 @@ impl ReadMerge {
         if reply.digest == self.merged_digest {
             return;
         }
-        // The checksum was verified when the digest was read, so this record was encoded wrongly. It matches no other
-        // reply.
+        // The checksum was verified when the digest was read, so this record was encoded wrongly. Treat the record as
+        // different from every other reply.
         let Ok(record) = Record::decode(record) else {
             reply.digest = None;
             reply.undecodable = true;
@@ -144,7 +144,7 @@ impl ReadMerge {
         self.merged.history().includes(seen)
     }
 
-    /// The greatest dots of a history that the merge has not seen.
+    /// The greatest dots of `seen` that the merged record does not cover.
     pub(super) fn lacking(&self, seen: &History) -> Vec<Dot> {
         let counters = seen.covered();
         let counters = counters.map(|(origin, counter)| Dot { origin, counter });

@@ -1,7 +1,7 @@
 //! Blocking read repair: the write-back of a read whose replies differed.
 //!
-//! The merged record is written to W owners *before* the client gets it. Otherwise the next read could miss a value
-//! that this read has returned (REPLICATION.md, section 4).
+//! The merged record is written to W owners *before* the read replies to the client. Without this write-back, the next
+//! read could miss a value that this read has returned (REPLICATION.md, section 4).
 
 use super::read_merge::{ReadMerge, Verdict};
 use super::step::Step;
@@ -17,14 +17,14 @@ pub(super) struct ReadRepair {
 }
 
 impl ReadRepair {
-    /// Whether too few owners may have the merged record. During a transfer, equal replies are not enough: the next
-    /// read may ask the owners of the other epoch, and a failed put may have reached none of them.
+    /// Whether the read needs a read repair, because too few owners may have the merged record. During a transfer even
+    /// equal replies need one: the next read may ask the other epoch's owners, which a failed put may have missed.
     pub(super) fn is_needed<C>(verdict: Verdict, merge: &ReadMerge, step: &Step<'_, C>) -> bool {
         let moves = step.common.replica_set.are_joint() && step.common.is_monotonic();
         verdict == Verdict::Differ || moves && !merge.record().history().is_empty()
     }
 
-    /// Sends the merged record to the stale owners, and to more replicas if that does not reach W.
+    /// Sends the merged record to the stale owners, and to more replicas if W needs more acknowledgements.
     pub(super) fn start<C>(
         verdict: Verdict,
         merge: &mut ReadMerge,
@@ -127,12 +127,12 @@ impl ReadRepair {
         }
     }
 
-    /// If the stale owners are too few to reach W, sends the record to other owners, once each, and then to fallbacks.
+    /// If repairing the stale owners can't reach W, sends the record once to each other owner, and then to fallbacks.
     fn widen<C>(&mut self, merge: &mut ReadMerge, step: &mut Step<'_, C>) {
         let untried = step.common.replica_set.in_use().without(self.tried);
         let untried = untried.without(step.common.puts);
         for place in untried.without(step.common.corrupt).iter() {
-            // During a transfer most strict reads write back, and must not depend on one owner that may hang.
+            // Most strict reads need a repair during a transfer, so don't rely on a put in flight: its owner may hang.
             let lacking = match step.common.replica_set.are_joint() {
                 true => self.tracker.lacking(Places::default()),
                 false => self.tracker.lacking(step.common.puts),
@@ -178,7 +178,7 @@ fn stale<C>(merge: &ReadMerge, step: &Step<'_, C>) -> Places {
     stale
 }
 
-/// Sends the merged record to an owner. Returns false if it can't be sent.
+/// Sends the merged record to an owner. Returns false if the record can't be sent.
 fn send<C>(place: usize, merge: &mut ReadMerge, step: &mut Step<'_, C>) -> bool {
     let sent = step.send_put(place, &merge.encoded());
     match &sent {

@@ -1,4 +1,4 @@
-//! The reply to a get, from its merged record.
+//! Builds the reply to a get from the merged record.
 
 use bytes::Bytes;
 
@@ -17,7 +17,7 @@ pub(super) fn reply_of<C>(
     if record.values_len() > ANSWER_VALUES_LEN_MAX {
         return Err(too_large(record, step));
     }
-    // A fallback has only the writes since the owners went down, so a key that it lacks may still exist.
+    // A fallback has only the writes made since the owners went down, so a key missing there may still exist.
     let is_unknown = record.history().is_empty();
     if is_unknown && from_fallbacks && !notfound_ok {
         let owners = step.common.replica_set.readers().len();
@@ -38,7 +38,7 @@ pub(super) fn reply_of<C>(
     })
 }
 
-/// The error for a record that merges have made too large. The client resolves its siblings in parts.
+/// The error for a record that merges have made too large for one reply. The client resolves the siblings in parts.
 fn too_large<C>(record: &Record, step: &Step<'_, C>) -> RequestError {
     let excerpt = Excerpt::of(record, ANSWER_VALUES_LEN_MAX);
     RequestError::RecordTooLarge {

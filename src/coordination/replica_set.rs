@@ -8,20 +8,20 @@ use crate::node::NodeId;
 use crate::quorum::{PLACES_MAX, Places, Quorum, QuorumKind, Tracker, Zones};
 use crate::ring::Target;
 
-/// The nodes of an operation, fixed at its start: replies count by place, even if the layout changes meanwhile. A place
-/// is an index into the preference list. The fallbacks follow the owners; each fallback counts for the owner that it
-/// stands in for.
+/// The nodes of an operation, fixed when the operation starts, so that a layout change does not affect how replies
+/// count. A place is an index into the preference list. Fallbacks come after the owners in that list, and each fallback
+/// counts for the owner that it stands in for.
 #[derive(Clone, Debug)]
 pub(super) struct ReplicaSet {
     nodes: PreferenceList,
     owners: Places,
-    /// The owners that reads ask.
+    /// The owners that serve reads.
     readers: Places,
     /// The owners in the other epoch; empty unless the slice is being transferred.
     joint: Places,
-    /// The owners by zone, in as much detail as the request needs.
+    /// The owners grouped by zone, as far as the request's quorum needs zones.
     zones: Zones,
-    /// The places of the fallbacks in use, each with that of its owner.
+    /// The fallbacks in use, as pairs of the fallback's place and the owner's place.
     fallbacks: Vec<(u8, u8)>,
 }
 
@@ -42,39 +42,38 @@ impl ReplicaSet {
         self.owners
     }
 
-    /// The places of the owners that reads ask.
     pub(super) fn readers(&self) -> Places {
         self.readers
     }
 
-    /// Iterates over `places`, starting with the zone of the client's node.
+    /// Iterates over `places`, starting with the zone of the node that the client contacted.
     pub(super) fn nearest_first(&self, places: Places) -> impl Iterator<Item = usize> + use<> {
         self.zones.nearest_first(places)
     }
 
-    /// Whether a place is in the zone of the client's node.
+    /// Whether a place is in the zone of the node that the client contacted.
     pub(super) fn is_near(&self, place: usize) -> bool {
         self.zones.own.contains(place)
     }
 
-    /// Whether the owners of two epochs need a quorum each.
+    /// Whether the request needs one quorum among the old owners and another among the new owners.
     pub(super) fn are_joint(&self) -> bool {
         !self.joint.is_empty()
     }
 
-    /// Counts the replies of a read.
+    /// A tracker that counts the replies of a read.
     pub(super) fn track_read(&self, quorum: &Quorum) -> Tracker {
         let tracker = Tracker::new(self.readers, quorum.read_quorum()).of_owners(quorum.pr);
         let readers = self.zones.with_lost(self.readers);
         tracker.with_majorities(self.zones.majorities(quorum.r, readers))
     }
 
-    /// Counts the acknowledgements of a write.
+    /// A tracker that counts the acknowledgements of a write.
     pub(super) fn track_write(&self, quorum: &Quorum) -> Tracker {
         self.track_puts(quorum.w, quorum.write_quorum(), quorum.pw)
     }
 
-    /// Counts the replicas that hold a read's merged record.
+    /// A tracker that counts the replicas which hold a read's merged record.
     pub(super) fn track_repair(&self, quorum: &Quorum) -> Tracker {
         let kind = quorum.of_repairs();
         match kind {
@@ -105,7 +104,7 @@ impl ReplicaSet {
         self.nodes[place]
     }
 
-    /// The place of a node; `None` if it is too far down the preference list to be a fallback.
+    /// The place of a node; `None` if the node is too far down the preference list to be a fallback.
     pub(super) fn place(&self, node: NodeId) -> Option<usize> {
         let nodes = self.nodes.iter().take(usize::from(PLACES_MAX));
         nodes.into_iter().position(|seat| *seat == node)
@@ -117,7 +116,7 @@ impl ReplicaSet {
         self.fallbacks.push((narrow(fallback), narrow(owner)));
     }
 
-    /// The place for which a node counts: its own, or that of the owner for which it stands in.
+    /// The place for which a reply counts: an owner's own place, or for a fallback the place of the owner it replaces.
     pub(super) fn counts_for(&self, place: usize) -> Option<usize> {
         if self.is_owner(place) {
             return Some(place);
@@ -132,7 +131,7 @@ impl ReplicaSet {
         self.owner_behind(place).map(|owner| self.node(owner))
     }
 
-    /// Waits for the reply of a fallback in the place of its owner.
+    /// Tells the tracker to expect a fallback's reply instead of the owner's reply.
     pub(super) fn expect(&self, place: usize, tracker: &mut Tracker) {
         if let Some(owner) = self.owner_behind(place) {
             tracker.await_fallback(owner);
@@ -179,7 +178,7 @@ impl ReplicaSet {
         places
     }
 
-    /// The places of the first n fallbacks, which are the ones used while they are up.
+    /// The places of the first n fallbacks. Requests use these fallbacks unless they are down.
     pub(super) fn first_fallbacks(&self) -> Places {
         let all = u8::try_from(self.nodes.len()).unwrap_or(u8::MAX);
         let with_owners = 2 * self.owners.len();

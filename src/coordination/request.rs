@@ -23,9 +23,9 @@ pub struct ClientRequest<C> {
     pub key_request: KeyRequest,
     /// The time at which the client stops waiting.
     pub deadline: Moment,
-    /// Whether it may have been sent before, to any node.
+    /// Whether the request may have been sent before, to any node.
     pub repeated: bool,
-    /// The node that received and forwarded the request; it is not forwarded again.
+    /// The node that forwarded the request, if any. A forwarded request is never forwarded again.
     pub forwarded_by: Option<NodeId>,
 }
 
@@ -59,7 +59,7 @@ impl KeyRequest {
         })
     }
 
-    /// Whether it may change the record: then its outcome is unknown until a reply arrives.
+    /// Whether the request may change the record. The outcome of such a request is unknown until a reply arrives.
     pub fn is_write(&self) -> bool {
         match self {
             Self::Get(_) => false,
@@ -102,7 +102,7 @@ impl KeyRequest {
         }
     }
 
-    /// The bytes that the request holds while it is in flight.
+    /// The bytes of memory that the request holds while in flight.
     pub fn len(&self) -> usize {
         let context_and_value = match self {
             Self::Get(get) => get.context.len(),

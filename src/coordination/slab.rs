@@ -18,7 +18,7 @@ struct Slot<T> {
 }
 
 impl<T> Slab<T> {
-    /// The start number must be unique among the slabs of this process.
+    /// `start` must be unique among the slabs of this process.
     pub(super) fn new(shard: ShardId, start: u32) -> Self {
         Self {
             shard,
@@ -79,7 +79,7 @@ impl<T> Slab<T> {
         self.slots.iter().filter_map(|slot| slot.operation.as_ref())
     }
 
-    /// The ids of the operations that match `pick`, without collecting all ids first.
+    /// The ids of the operations that match `pick`.
     pub(super) fn ids_where(&self, pick: impl Fn(&T) -> bool) -> Vec<OperationId> {
         let slots = self.slots.iter().enumerate();
         let picked = slots.filter(|(_, slot)| slot.operation.as_ref().is_some_and(&pick));

@@ -8,7 +8,7 @@ use crate::time::{Moment, WallTime};
 use crate::version::Stamp;
 
 impl<C> Coordinator<C> {
-    /// Refuses a write whose stamp is stale or in the future, and caps the stamp while the local clock is unverified.
+    /// Refuses a write whose stamp is stale or in the future. While this node's clock is unverified, caps the stamp.
     pub(super) fn stamp(&self, write: &mut ClientWrite, now: Moment) -> Result<(), RequestError> {
         let Some(clocks) = Option::as_ref(&self.clocks) else {
             return Ok(());

@@ -32,25 +32,25 @@ use crate::version::{Context, ContextSecret};
 pub(super) struct Common<C> {
     /// The reply handle; `None` once the client has its reply.
     pub(super) client: Option<C>,
-    /// The kind of the message that brought the request.
+    /// The message kind of the client's request.
     pub(super) kind: Kind,
     pub(super) target: Target,
     pub(super) replica_set: ReplicaSet,
-    /// The layout's view when the operation began: replies under a newer one don't count.
+    /// The view of the layout when the operation began. Replies from replicas with a newer view don't count.
     pub(super) view: View,
     pub(super) quorum: Quorum,
     pub(super) started: Moment,
     pub(super) deadline: Moment,
     pub(super) explain: Option<Box<Explain>>,
-    /// Whether the quorum can't be met without silent peers. If so, they get requests too.
+    /// Whether the quorum can't be met without silent peers, in which case silent peers get requests too.
     pub(super) needs_silent: bool,
-    /// Bytes that count against the coordinator's limit.
+    /// The bytes of this operation that count against the coordinator's memory limit.
     pub(super) held: usize,
     /// Puts in flight.
     pub(super) puts: Places,
     /// Gets in flight.
     pub(super) gets: Places,
-    /// The bytes that one put takes of a peer's credits; fixed at the first.
+    /// The bytes of credit that each put of this operation takes from a peer; set when the first put is sent.
     pub(super) put_bytes: usize,
     /// Owners whose record is corrupt.
     pub(super) corrupt: Places,
@@ -64,7 +64,7 @@ pub(super) struct Common<C> {
     pub(super) next: Option<Box<NextWrite<C>>>,
 }
 
-/// An operation while it handles one input.
+/// An operation, together with the coordinator state that it needs to handle one input.
 pub(super) struct Step<'a, C> {
     pub(super) common: &'a mut Common<C>,
     pub(super) id: OperationId,
@@ -119,12 +119,12 @@ impl<C> Common<C> {
         now.since(self.started)
     }
 
-    /// Whether no client waits for it and nothing is in flight.
+    /// Whether the client has its reply, and no request of the operation is in flight.
     pub(super) fn is_over(&self) -> bool {
         self.is_answered() && self.puts.is_empty() && self.gets.is_empty()
     }
 
-    /// The durability of acknowledgements: the bucket's, or higher if the request asks for synced copies.
+    /// The durability that replicas must reach: the bucket's durability, or synced if the request asks for that.
     fn durability(&self) -> Durability {
         match self.target.bucket.durability {
             BucketDurability::Synced => Durability::Synced,
@@ -144,9 +144,9 @@ impl<C> Common<C> {
         }
     }
 
-    /// Turns a replica's reply into a failure if its view does not count: the replica's records may have been
-    /// transferred to the new owners before the write, or the replica may have missed a write that they have. A failure
-    /// keeps its cause: a corrupt record is repaired under any view.
+    /// Turns a replica's reply into a failure if the replica's view of the layout does not count for this operation.
+    /// Such a replica may have transferred its records before this write, or missed a write that the new owners have. A
+    /// reply that is already a failure is unchanged, so that a corrupt record is repaired whatever the view.
     pub(super) fn counted(&self, reply: ReplicaReply, view: View) -> ReplicaReply {
         let late = ReplicaError::NotOwner;
         if failpoints::is_planted(PlantedBug::CountTheLate) {
@@ -166,12 +166,12 @@ impl<C> Common<C> {
         }
     }
 
-    /// Whether later reads must see this read's result. If so, its replies count like write acknowledgements.
+    /// Whether later reads must see this read's result. The replies to such a read count like write acknowledgements.
     pub(super) fn is_monotonic(&self) -> bool {
         self.quorum.reads_meet(self.target.bucket.n)
     }
 
-    /// Whether a read may see a first attempt but not its acknowledged retry. Only the request id links the two.
+    /// Whether this read may see the first attempt of a write but miss the acknowledged retry of that write.
     pub(super) fn may_miss_a_retry(&self) -> bool {
         let bucket = &self.target.bucket;
         let is_minority = self.quorum.read_quorum() <= bucket.n / 2;
@@ -227,7 +227,7 @@ impl<C> Step<'_, C> {
         repair: bool,
     ) -> Result<(), ReplicaError> {
         if self.common.puts.contains(place) {
-            // One put per place at a time: credits are released only once per place.
+            // Allow one put in flight per replica: credits are released only once per replica.
             return Err(ReplicaError::CreditsSpent);
         }
         let record = record.clone();
@@ -300,8 +300,8 @@ impl<C> Step<'_, C> {
         taken.map_err(refusal)
     }
 
-    /// Enables requests to the owners that were skipped as silent, and returns them. Used once the other owners are too
-    /// few: a silent owner may still reply in time.
+    /// Enables requests to the owners that were skipped as silent, and returns those owners. Called when the other
+    /// owners are too few for the quorum: a silent owner may still reply in time.
     pub(super) fn turn_to_silent(&mut self) -> Places {
         self.common.needs_silent = true;
         let silent = std::mem::take(&mut self.common.passed_over);
@@ -331,7 +331,7 @@ impl<C> Step<'_, C> {
         self.effects.push(Effect::Execute(Box::new(command)));
     }
 
-    /// Notes the end of a put. Returns false if none was in flight to that place.
+    /// Notes that a put has ended. Returns false if no put was in flight to that place.
     pub(super) fn put_ended(&mut self, place: usize) -> bool {
         let expected = self.common.puts.remove(place);
         if expected && !self.is_local(place) {
@@ -342,7 +342,7 @@ impl<C> Step<'_, C> {
         expected
     }
 
-    /// Notes the end of a get. Returns false if none was in flight to that place.
+    /// Notes that a get has ended. Returns false if no get was in flight to that place.
     pub(super) fn get_ended(&mut self, place: usize) -> bool {
         let expected = self.common.gets.remove(place);
         if expected && !self.is_local(place) {
@@ -352,7 +352,7 @@ impl<C> Step<'_, C> {
         expected
     }
 
-    /// Replies to the client, once.
+    /// Replies to the client, unless the client already has a reply.
     pub(super) fn reply(&mut self, outcome: Result<ClientReply, RequestError>) {
         if let Some(client) = self.common.client.take() {
             self.effects.push(Effect::Reply(client, outcome));
@@ -381,7 +381,7 @@ impl<C> Step<'_, C> {
         }
     }
 
-    /// A context for this key, sealed for the client.
+    /// Encodes a context for the client, and signs it for this key.
     pub(super) fn seal(&self, context: &Context) -> Bytes {
         let target = &self.common.target;
         context.seal(self.secret, target.bucket.id, &target.key)

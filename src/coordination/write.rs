@@ -1,4 +1,4 @@
-//! Put and delete (REPLICATION.md, section 3): the local replica first, then all owners at once.
+//! Put and delete (REPLICATION.md, section 3): the coordinator writes to its own replica, then to all other owners.
 
 use bytes::Bytes;
 
@@ -15,9 +15,9 @@ use crate::version::{Context, Stamp};
 #[derive(Debug)]
 pub(super) struct Write {
     tracker: Tracker,
-    /// The sealed context of the reply; `None` until the local replica has minted the dot.
+    /// The signed context for the client's reply; `None` until the local replica has minted the write's dot.
     context: Option<Bytes>,
-    /// The record, for replicas that get it later; `None` until the local replica has minted the dot.
+    /// The record, kept for later sends to replicas; `None` until the local replica has minted the write's dot.
     record: Option<Bytes>,
     delete: bool,
     rank: Rank,
@@ -69,8 +69,8 @@ impl Write {
         }
     }
 
-    /// Sends the whole record to the other owners while the local store syncs it. That is safe because
-    /// every start of a store draws new origins.
+    /// Sends the whole record to the other owners while the local store is still syncing it. A crash before the sync
+    /// can't lead to a reused dot, because every start of a store draws new origins.
     fn replicate<C>(&mut self, local: usize, prepared: Prepared, step: &mut Step<'_, C>) {
         if let Some(dot) = prepared.dot {
             step.note(local, || match prepared.repeated {
@@ -91,7 +91,7 @@ impl Write {
         self.settle(step);
     }
 
-    /// Sends the record to an owner. Returns false if it can't be sent: the owner counts as failed then.
+    /// Sends the record to an owner. If the record can't be sent, counts the owner as failed and returns false.
     fn send<C>(&mut self, place: usize, record: &Bytes, step: &mut Step<'_, C>) -> bool {
         let sent = step.send_put(place, record);
         match &sent {
@@ -101,8 +101,8 @@ impl Write {
         sent.is_ok()
     }
 
-    /// Counts a failed replica. If an owner has missed the write, the next fallback stands in for it, or this node
-    /// stores a hint.
+    /// Counts a failed replica. If an owner has missed the write, the next fallback stands in for that owner, or this
+    /// node stores a hint.
     fn failed<C>(&mut self, place: usize, error: &ReplicaError, step: &mut Step<'_, C>) {
         step.note_failure(place, error);
         step.common.replica_set.fail(place, &mut self.tracker);
@@ -116,7 +116,7 @@ impl Write {
         }
     }
 
-    /// Sends the record to a fallback for an owner. Returns false if the owner has none.
+    /// Sends the record to a fallback in place of an owner. Returns false if no fallback is available.
     fn stand_in<C>(&mut self, owner: usize, step: &mut Step<'_, C>) -> bool {
         if self.tracker.covered().contains(owner) {
             return true;
@@ -140,7 +140,7 @@ impl Write {
         let silent = step.turn_to_silent();
         for place in silent.iter() {
             self.tracker.retry(place);
-            // The owner keeps its hint if this send fails too.
+            // If this send fails too, a hint is still recorded for the owner.
             if self.send(place, &record, step) {
                 step.common.missed.remove(place);
             }
@@ -178,7 +178,7 @@ impl Write {
         self.settle(step);
     }
 
-    /// Handles the loss of the local copy. Its repair may have read the other owners before they had this write.
+    /// Stops counting the lost local copy: the repair of that copy may have read the other owners before this write.
     pub(super) fn on_lost<C>(&mut self, step: &mut Step<'_, C>) {
         // A local put that is still in flight gets its own reply.
         let local = step
@@ -207,7 +207,7 @@ impl Write {
         let Some(context) = self.context.clone() else {
             return;
         };
-        // A write that was acknowledged before this one began is on a replica of this quorum (decision 72).
+        // Every write acknowledged before this write began is on some replica of this quorum (decision 72).
         if let Some((stamp, now)) = self.rank.outranked() {
             let error = outranked(&context, stamp, now, step);
             return step.reply(Err(error));
@@ -240,7 +240,7 @@ fn outranked<C>(sealed: &[u8], stamp: Stamp, now: WallTime, step: &Step<'_, C>) 
     }
 }
 
-/// The error of a write that has left no trace anywhere.
+/// The error for a write that no replica has stored.
 fn not_started<C>(error: ReplicaError, step: &Step<'_, C>) -> RequestError {
     let node = step.node;
     match error {

@@ -1,13 +1,13 @@
-//! The queue of an observer: accepted records in their order, and gaps.
+//! The queue of an observing extension: accepted records in order, and markers for missing records.
 //!
 //! ```text
 //!   replicas ── offer ──►  a │ b │ c │ FellBehind { lost: 7 } │ k │ l   ── take ──►  observer
 //!                          └ bounded ┘ one notice for the whole gap
 //! ```
 //!
-//! Replicas never wait for an observer: records over the limit are dropped and counted, and the count
-//! takes their position in the queue. Records that may be missing uncounted are marked by a
-//! [`Notice::Restarted`], with which every feed begins.
+//! Replicas never wait for an observer. Records over the queue's limit are dropped, and a count of the dropped records
+//! takes their position in the queue. A [`Notice::Restarted`] marks a position where an unknown number of records may
+//! be missing. Every feed begins with that notice.
 
 use std::collections::VecDeque;
 
@@ -19,11 +19,11 @@ use crate::node::ShardId;
 use crate::store::StoredKey;
 use crate::version::{Record, RecordError};
 
-/// A record that a local replica has written with its bucket's durability: a client's write, one of
-/// another coordinator, or a repair. It is the whole record, not the single write.
+/// A record that a local replica has written with the bucket's durability, for a client, another coordinator, or a
+/// repair. The notice holds the key's whole record, not only the new value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Accepted {
-    /// The shard; records of one shard come in the order of their acceptance.
+    /// The shard that accepted the record. The records of one shard arrive in the order of their acceptance.
     pub shard: ShardId,
     /// The key as it is stored.
     pub stored: StoredKey,
@@ -81,7 +81,7 @@ impl Feed {
         }
     }
 
-    /// Queues a record, or counts it as lost if the feed is full.
+    /// Queues a record, or counts the record as dropped if the feed is full.
     pub fn offer(&mut self, accepted: Accepted) {
         let bytes = self.bytes + accepted.bytes();
         let fits = self.records == 0 || bytes <= OBSERVED_BYTES_MAX;
@@ -96,15 +96,15 @@ impl Feed {
         }
     }
 
-    /// Marks the restart of a replica: records that it had written but not offered are unknown.
+    /// Marks the restart of a replica, which may have written records without adding them to the feed.
     pub fn replica_restarted(&mut self) {
         if self.notices.back() != Some(&Notice::Restarted) {
             self.notices.push_back(Notice::Restarted);
         }
     }
 
-    /// Marks the restart of the observer: it lost the notices taken last, so the gap is before all
-    /// queued ones.
+    /// Marks the restart of the observer. The observer has lost the notices that were last delivered, so the marker
+    /// goes before all queued notices.
     pub fn observer_restarted(&mut self) {
         if self.notices.front() != Some(&Notice::Restarted) {
             self.notices.push_front(Notice::Restarted);

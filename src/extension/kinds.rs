@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::message::Kind;
 
-/// The allowed senders of a kind.
+/// The senders that may send a kind of message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reach {
     /// Other nodes, and this one.
@@ -33,7 +33,7 @@ pub struct Kinds {
 }
 
 impl Kinds {
-    /// Checks the declarations: each kind sent must be handled.
+    /// Checks the extensions' declarations: every message kind that is sent must have a handler.
     pub fn check(
         answered: impl IntoIterator<Item = Declaration>,
         asked: impl IntoIterator<Item = Declaration>,
@@ -97,10 +97,10 @@ fn in_range(own: Declaration) -> Result<(), KindError> {
     })
 }
 
-/// Invalid kinds: the node does not start.
+/// An error in the message kinds of extensions, which keeps the node from starting.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KindError {
-    /// Two messages have one number.
+    /// Two messages have the same kind number.
     #[error(
         "kind {kind:#06x} is used for two messages: {first} of extension {first_extension}, and {second} of extension {second_extension}"
     )]
@@ -121,7 +121,7 @@ pub enum KindError {
         message: &'static str,
         extension: &'static str,
     },
-    /// A kind that is sent but not handled.
+    /// An extension sends a message kind that no extension handles.
     #[error(
         "extension {extension} sends {message} (kind {kind:#06x}), but no extension here handles it"
     )]

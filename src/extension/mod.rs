@@ -1,8 +1,7 @@
 //! Extensions: checks and limits for actors of other crates.
 //!
-//! An extension has a name and kinds of messages, and may observe accepted records. Everything that it
-//! registers is checked before the node starts: a node refuses to start rather than run with a message
-//! that has no handler, or two.
+//! An extension has a name and kinds of messages, and may observe accepted records. All registrations are checked
+//! before the node starts. A node refuses to start if a message has no handler, or has two handlers.
 
 mod feed;
 mod kinds;

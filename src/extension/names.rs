@@ -1,11 +1,11 @@
 //! The names of extensions.
 //!
-//! A name appears in the configuration, the environment, the store and the status, so it uses only
-//! characters valid in all four.
+//! An extension's name appears in the configuration, environment variables, the store and the status, so the name may
+//! use only characters that are valid in all four.
 
 use std::collections::BTreeSet;
 
-/// The longest name of an extension: it becomes part of file names and headings.
+/// The longest name of an extension. The name becomes part of file names and headings.
 pub const EXTENSION_NAME_LEN_MAX: usize = 32;
 
 /// Checks that every name is valid and unique.
@@ -26,7 +26,7 @@ pub fn check_names<'a>(names: impl IntoIterator<Item = &'a str>) -> Result<(), N
 
 fn is_plain(name: &str) -> bool {
     let plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'_';
-    // A double underscore separates a section from its key in the environment.
+    // In the names of environment variables, a double underscore separates the section from the key.
     (1..=EXTENSION_NAME_LEN_MAX).contains(&name.len())
         && name.starts_with(|first: char| first.is_ascii_lowercase())
         && name.bytes().all(plain)

@@ -10,7 +10,7 @@ pub struct Quota {
 }
 
 impl Quota {
-    /// Takes a slot for a request, if one is free. The first request gets one whatever its length.
+    /// Takes a slot for a request, if the quota allows. A request always gets a slot if no other is in flight.
     pub fn take(&mut self, bytes: usize) -> bool {
         let sum = self.bytes.saturating_add(bytes);
         let fits = self.requests == 0 || sum <= EXTENSION_CALL_BYTES_MAX;

@@ -1,4 +1,4 @@
-//! The failure detector of one coordinator: observations in, the state of each peer out.
+//! The failure detector of one coordinator, which derives the state of each peer from observations.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,20 +10,20 @@ use super::{Latencies, PeerState};
 use crate::node::NodeId;
 use crate::time::Moment;
 
-/// The phi at which heartbeats count as stopped: a false positive rate of one in ten thousand.
+/// The phi (accrual suspicion level) at which heartbeats count as stopped: one false positive in ten thousand.
 const PHI_STOPPED: f64 = 4.0;
 
-/// The time between two comparisons of latencies.
+/// The interval at which the detector compares the latencies of the peers.
 const COMPARE_EVERY: Duration = Duration::from_millis(100);
 
 /// How long a peer may be silent.
 #[derive(Clone, Copy, Debug)]
 pub struct DetectorOptions {
-    /// The time without a reply to replica requests after which a peer is down. Half of it is enough if
-    /// its heartbeats have stopped.
+    /// The time without a reply to replica requests after which a peer is down. Half of this time is enough if the
+    /// peer's heartbeats have stopped.
     pub silent_after: Duration,
-    /// The time without a reply to forwarded requests after which other peers get them. This does not prove an outage:
-    /// the peer may be waiting for its own peers.
+    /// If a peer replies to no forwarded request for this long, requests are forwarded to other peers. Late replies to
+    /// forwarded requests don't prove an outage: the peer may be waiting for its own peers.
     pub forwards_late_after: Duration,
 }
 
@@ -32,16 +32,16 @@ pub struct DetectorOptions {
 pub enum Class {
     /// A read or write of one replica.
     Replica,
-    /// A whole request, which the peer coordinates.
+    /// A client request that is forwarded to the peer, which coordinates the request.
     Forward,
 }
 
 /// The reason why a peer gets no requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Away {
-    /// Its link is down: nothing can be sent to it.
+    /// The link to the peer is down: nothing can be sent.
     Unlinked,
-    /// Its link is up, but it does not reply. Requests that need it for their quorum may still be sent.
+    /// The link is up, but the peer does not reply. A request may still go to the peer if the quorum needs the peer.
     Silent,
 }
 
@@ -52,7 +52,7 @@ pub struct Detector {
     peers: BTreeMap<NodeId, Peer>,
     /// The time of the last tick.
     ticked: Moment,
-    /// The end of the last pause of this node.
+    /// The time at which this node last resumed after a pause of its process.
     woke: Moment,
     compared: Moment,
 }
@@ -103,7 +103,7 @@ impl Detector {
         }
     }
 
-    /// Notes that a peer has replied to a read in time, and the latency if it was measured.
+    /// Notes a peer's reply to a read: whether the reply came in time, and its latency if measured.
     pub fn read(&mut self, node: NodeId, latency: Option<Duration>, in_time: bool, now: Moment) {
         let latency = latency.filter(|latency| self.was_awake_for(*latency, now));
         let Some(peer) = self.peers.get_mut(&node) else {
@@ -124,7 +124,7 @@ impl Detector {
         }
     }
 
-    /// Evaluates silence and latency. Call it every few milliseconds, with the phi of each peer's heartbeats.
+    /// Updates the peers' states from silence and latency. Call `tick` every few milliseconds, with each peer's phi.
     pub fn tick(&mut self, now: Moment, phi: impl Fn(NodeId) -> f64) {
         self.notice_a_pause(now);
         let silent_after = self.options.silent_after;
@@ -154,7 +154,7 @@ impl Detector {
         peers.filter_map(move |(node, peer)| changed(peer).then_some((*node, peer.health)))
     }
 
-    /// Whether a peer gets requests, or why not.
+    /// Checks whether requests may be sent to a peer; the error gives the reason if not.
     pub fn check(&self, node: NodeId) -> Result<(), Away> {
         match self.peers.get(&node) {
             Some(peer) if !peer.linked => Err(Away::Unlinked),
@@ -164,26 +164,26 @@ impl Detector {
         }
     }
 
-    /// The state of a peer. One whose link was never up is down.
+    /// The state of a peer. A peer whose link was never up counts as down.
     pub fn state(&self, node: NodeId) -> PeerState {
         let peer = self.peers.get(&node);
         peer.map_or(PeerState::Down, |peer| peer.health.state)
     }
 
-    /// Whether a request may go to a silent peer as a probe. If so, the wait for the next probe grows.
+    /// Whether a request may go to a silent peer as a probe. Each probe lengthens the wait for the next probe.
     pub fn take_probe(&mut self, node: NodeId, now: Moment) -> bool {
         let peer = self.peers.get_mut(&node);
         peer.is_some_and(|peer| peer.take_probe(now))
     }
 
-    /// Whether reads ask this peer before slow peers. For a slow peer, this is true for an occasional read.
+    /// Whether reads ask this peer before slow peers. A slow peer is also preferred for an occasional read.
     pub fn is_preferred(&mut self, node: NodeId, now: Moment) -> bool {
         let peer = self.peers.get_mut(&node);
         peer.is_some_and(|peer| peer.is_preferred(now))
     }
 
-    /// The rank of a peer as a coordinator for forwarded requests, lowest first: by state, and then by latency in
-    /// powers of two.
+    /// The rank of a peer as a coordinator for forwarded requests; the lowest rank is best. Peers are ranked by state,
+    /// and then by latency rounded to a power of two.
     pub fn rank(&self, node: NodeId, now: Moment) -> (PeerState, u32) {
         let Some(peer) = self.peers.get(&node) else {
             return (PeerState::Down, 0);
@@ -198,7 +198,7 @@ impl Detector {
         (state, peer.latency.magnitude(now))
     }
 
-    /// Restarts the silence timers of all peers if this node was paused: it has not read their replies.
+    /// Restarts the silence timers of all peers if this node was paused, since replies may be waiting unread.
     fn notice_a_pause(&mut self, now: Moment) {
         if self.is_paused(now) {
             self.woke = now;

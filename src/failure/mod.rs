@@ -12,12 +12,12 @@
 //! | slow | after peers that are up, and an occasional read | yes |
 //! | down | probes with back-off | the same probes |
 //!
-//! A request that no other peer can answer is also sent to peers that are down, as long as their link is up: a false
-//! positive of the detector adds latency, but never fails a request.
+//! If too few other peers can answer a request, the request also goes to peers that count as down but have a link. A
+//! false positive of the detector adds latency, but never fails a request.
 //!
 //! Only unanswered requests or a closed link prove an outage. Stopped heartbeats shorten the detector's timeout, but
-//! never suffice alone. A peer is slow relative to the other peers. A flapping peer counts as slow for a while before
-//! it counts as up.
+//! never mark a peer as down. A peer is slow if its latency is far above the other peers'. A flapping peer counts as
+//! slow for a while before it counts as up.
 //!
 //! Silence is evaluated only in [`Detector::tick`], which detects pauses of this node: replies that this node has not
 //! read must not count against its peers.

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use crate::time::Moment;
 
-/// One outage expires per this interval.
+/// The count of a peer's recent outages drops by one after each such interval.
 const FORGIVEN_AFTER: Duration = Duration::from_secs(60);
 
-/// How long a peer has to stay up after its second outage; the time doubles with each further one.
+/// How long a peer must stay up after its second outage to count as up; each further outage doubles the time.
 const WAIT_MIN: Duration = Duration::from_secs(1);
 
-/// The most doublings of that time, which caps it at 32 seconds.
+/// The most times that `WAIT_MIN` is doubled, which caps the wait at 32 seconds.
 const DOUBLINGS_MAX: u32 = 5;
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -26,7 +26,7 @@ impl Outages {
         let forgiven = now.since(self.last).as_secs() / FORGIVEN_AFTER.as_secs();
         let forgiven = u32::try_from(forgiven).unwrap_or(u32::MAX);
         let recent = self.recent.saturating_sub(forgiven) + 1;
-        // A higher count would only take longer to expire.
+        // Cap the count of outages: a higher count would not lengthen the wait, and would take longer to expire.
         self.recent = recent.min(DOUBLINGS_MAX + 2);
         self.total = self.total.saturating_add(1);
         self.last = now;

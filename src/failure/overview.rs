@@ -1,4 +1,4 @@
-//! The peers as a whole node sees them, from the detectors of its shards.
+//! The state of each peer for the whole node, combined from the failure detectors of the node's shards.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use super::PeerState;
 use super::state::{Cause, Health};
 use crate::node::{NodeId, ShardId};
 
-/// The state of each peer by shard, and which changes are worth a line in the log.
+/// The state of each peer as each shard reports it. The overview also decides which state changes are logged.
 #[derive(Debug, Default)]
 pub struct Overview {
     peers: BTreeMap<NodeId, Peer>,
@@ -21,7 +21,7 @@ struct Peer {
 
 impl Overview {
     /// Records the state that one shard reports. Returns the change to log, if the worst state over all shards has
-    /// changed. A flapping peer logs two lines: one for its outage, and one when it is stable again.
+    /// changed. A flapping peer causes only two log lines: at its first outage, and when it is stable again.
     pub fn take(&mut self, shard: ShardId, node: NodeId, health: Health) -> Option<Health> {
         let peer = self.peers.entry(node).or_default();
         peer.shards.insert(shard, health);
@@ -34,7 +34,7 @@ impl Overview {
         Some(worst)
     }
 
-    /// The worst state of a peer; `None` if its link was never up.
+    /// The worst state that any shard reports for a peer; `None` if the peer's link was never up.
     pub fn of(&self, node: NodeId) -> Option<Health> {
         self.peers.get(&node)?.worst()
     }

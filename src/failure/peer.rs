@@ -1,4 +1,4 @@
-//! One peer: its observations and its state.
+//! The failure detector's observations of one peer, and the peer's state.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use super::{Latencies, Latency, PeerState};
 use crate::failpoints::{self, PlantedBug};
 use crate::time::Moment;
 
-/// The time between two reads of a peer that is slow.
+/// The interval at which a slow peer gets a read, to test whether the peer has recovered.
 const READ_EVERY: Duration = Duration::from_millis(500);
 
 /// The shortest time that a peer counts as slow, so that a peer at the threshold does not flap.
@@ -17,19 +17,19 @@ const SLOW_MIN: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
 pub(super) struct Peer {
-    /// Whether its link is up.
+    /// Whether the link to the peer is up.
     pub(super) linked: bool,
     pub(super) health: Health,
     /// Whether the state has changed since it was last reported.
     pub(super) changed: bool,
-    /// The time since which replica requests are in flight and none gets a reply.
+    /// The time since which the peer has had replica requests in flight without replying to any.
     pub(super) replica_since: Option<Moment>,
-    /// The same for forwarded requests.
+    /// The time since which the peer has had forwarded requests in flight without replying to any.
     pub(super) forward_since: Option<Moment>,
     pub(super) latency: Latency,
     /// Whether the last read stopped waiting for the peer.
     late: bool,
-    /// The time of the next read, if it is late or slow.
+    /// The time at which a late or slow peer gets its next read.
     reads_again_at: Moment,
     outages: Outages,
     pub(super) probes: Probes,
@@ -57,7 +57,7 @@ impl Peer {
         }
     }
 
-    /// Ends an outage. After several, the peer is slow at first.
+    /// Ends an outage. After several recent outages, the peer counts as slow for a while (flap damping).
     pub(super) fn recover(&mut self, now: Moment) {
         if self.health.state != PeerState::Down || failpoints::is_planted(PlantedBug::NeverForgive)
         {
@@ -69,7 +69,7 @@ impl Peer {
         }
     }
 
-    /// Begins an outage, or updates the cause of the current one.
+    /// Begins an outage, or updates the cause of the current outage.
     pub(super) fn fail(&mut self, cause: Cause, now: Moment) {
         if self.health.state != PeerState::Down {
             self.outages.count(now);
@@ -80,7 +80,7 @@ impl Peer {
         self.changed = true;
     }
 
-    /// Resets the peer when its link closes: requests in flight get no reply, and its next process may be faster.
+    /// Resets the peer when its link closes: requests in flight get no reply, and a restarted peer may be faster.
     pub(super) fn unlink(&mut self, now: Moment) {
         self.linked = false;
         self.replica_since = None;
@@ -104,12 +104,12 @@ impl Peer {
             .map_or(Duration::ZERO, |since| now.since(since))
     }
 
-    /// Whether a request may go to it as a probe, although it is silent.
+    /// Whether a request may be sent to this silent peer as a probe.
     pub(super) fn take_probe(&mut self, now: Moment) -> bool {
         self.linked && !failpoints::is_planted(PlantedBug::NeverForgive) && self.probes.take(now)
     }
 
-    /// Restarts its silence timer.
+    /// Restarts the peer's silence timer.
     pub(super) fn forgive(&mut self, now: Moment) {
         let since = [&mut self.replica_since, &mut self.forward_since];
         since.into_iter().flatten().for_each(|since| *since = now);
@@ -124,7 +124,7 @@ impl Peer {
         }
     }
 
-    /// Compares its latency with that of the others.
+    /// Compares the peer's latency with the latencies of the other peers.
     pub(super) fn compare(&mut self, all: &Latencies, now: Moment) {
         let was_slower = matches!(self.health.cause, Cause::Slower { .. });
         let own = self.latency.micros(now);

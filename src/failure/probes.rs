@@ -1,4 +1,4 @@
-//! Probes of a silent peer: single requests, with back-off.
+//! Probes of a silent peer: single requests, sent with exponential back-off, that test whether the peer is back.
 
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ impl Probes {
         }
     }
 
-    /// Whether a request may go to the peer as a probe. If so, the wait for the next probe doubles.
+    /// Whether a request may go to the peer as a probe. Each probe doubles the wait for the next probe.
     pub(super) fn take(&mut self, now: Moment) -> bool {
         let is_due = self.next <= now;
         if is_due {

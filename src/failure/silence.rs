@@ -1,27 +1,27 @@
 //! Detection of a silent peer. Only received bytes prove that a peer is alive: the network also accepts
 //! bytes sent to a frozen process.
 //!
-//! The link checks four times within its timeout. A peer that is silent at two checks is probed, since a
-//! live one may be busy with a stalled disk or a long message. If it does not reply to the probe either,
-//! it is down. An idle link is probed too, but seldom: it may be half open, and would fail its first requests.
+//! A link checks for received bytes four times per timeout. A peer that is silent at two checks is probed, since a live
+//! peer may be busy with a stalled disk or a long message. A peer that ignores the probe too is down. Idle links are
+//! also probed, but seldom: a half-open connection would fail the first requests sent over it.
 
 use std::time::Duration;
 
-/// Checks per timeout.
+/// The number of times per timeout that a link checks for received bytes.
 const LOOKS: u32 = 4;
 
-/// The check that probes the peer, which has half of the timeout to reply.
+/// The number of silent checks after which the peer is probed. The peer has the rest of the timeout to reply.
 const PROBE_AT: u32 = LOOKS / 2;
 
-/// The check that probes an idle link: after two minutes by default, before firewalls drop the connection.
+/// The number of idle checks after which a link is probed: two minutes by default, before firewalls drop the link.
 const IDLE_PROBE_AT: u32 = 24 * LOOKS;
 
-/// The silence of a peer.
+/// Counts the consecutive checks at which a peer has sent nothing.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Silence {
-    /// Checks while requests are outstanding.
+    /// Silent checks while requests were outstanding.
     looks: u32,
-    /// Checks while no request is outstanding.
+    /// Silent checks while no request was outstanding.
     idle_looks: u32,
 }
 
@@ -42,8 +42,8 @@ impl Silence {
         timeout / LOOKS
     }
 
-    /// Checks one interval: whether a byte was received in it, and whether a request was outstanding
-    /// since its start.
+    /// Checks one interval. `received` tells whether the peer sent any byte during the interval, and `outstanding`
+    /// whether a request was unanswered for the whole interval.
     pub fn look(&mut self, received: bool, outstanding: bool) -> Look {
         if received {
             *self = Self::default();

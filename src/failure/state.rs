@@ -6,42 +6,42 @@ use std::time::Duration;
 use crate::failure::PeerState;
 use crate::time::Moment;
 
-/// The reason for a state.
+/// The reason why a peer is up, slow or down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cause {
-    /// Its link is up, and it replies in time.
+    /// The link is up, and the peer replies in time.
     Replies,
-    /// Its link is down.
+    /// The link to the peer is down.
     LinkDown,
-    /// Requests are in flight, and none gets a reply.
+    /// Requests to the peer are in flight, and the peer replies to none.
     Silent {
         /// The time without a reply.
         waited: Duration,
-        /// Whether its heartbeats have stopped, too.
+        /// Whether the peer's heartbeats have stopped, too.
         unheard: bool,
     },
-    /// Its reads take much longer than those of the other peers.
+    /// Reads from the peer take much longer than reads from the other peers.
     Slower {
-        /// The latency of its reads.
+        /// The latency of reads from the peer.
         latency: Duration,
         /// The latency of the other peers.
         others: Duration,
     },
-    /// It is flapping, and must stay up for a while.
+    /// The peer is flapping, and must stay up for a while before it counts as up.
     Unsettled {
-        /// The time for which it has to stay up.
+        /// The time for which the peer has to stay up.
         wait: Duration,
     },
 }
 
-/// The state of a peer with its history.
+/// The state of a peer, with the time of the last change and the number of outages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Health {
     pub state: PeerState,
     pub cause: Cause,
     /// The time of the last change of state.
     pub since: Moment,
-    /// How often it went down since the start of the coordinator.
+    /// How often the peer has gone down since the coordinator started.
     pub outages: u32,
 }
 

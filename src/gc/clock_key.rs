@@ -5,8 +5,8 @@
 //!   clock/o | shard u16 | shards u16 | origin u64      the own dots of an origin: counter u64
 //! ```
 //!
-//! The clocks are in the family of node metadata, and a store that can't read this family does not open: a lost clock
-//! entry would otherwise hide which slices have lost a record.
+//! The clocks are stored in the column family of node metadata. A store that can't read this family refuses to open:
+//! otherwise a lost clock entry could hide that a slice has lost a record.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -24,12 +24,12 @@ const LEN_MAX: usize = 19;
 pub enum ClockKey {
     /// The peer clocks that were joined to the clock of a slice.
     Slice(SliceId),
-    /// The dots that a shard has minted from an origin. The `u16` is the number of shards at that time.
+    /// The dots that a shard has minted from an origin. The `u16` is the node's shard count at the time of minting.
     Own(ShardId, u16, Origin),
 }
 
 impl ClockKey {
-    /// The range of all clocks.
+    /// The key range of all stored clock entries.
     pub const RANGE: (&'static [u8], &'static [u8]) = (b"clock/", b"clock0");
 
     pub fn to_bytes(self) -> Bytes {
@@ -50,7 +50,7 @@ impl ClockKey {
         bytes.freeze()
     }
 
-    /// Reads a stored form; `None` for any other key of the family.
+    /// Decodes a stored clock key; `None` for any other key of the column family.
     pub fn parse(bytes: &[u8]) -> Option<Self> {
         if let Some([high, low, n]) = bytes.strip_prefix(SLICE) {
             let partition = PartitionId(u16::from_be_bytes([*high, *low]));

@@ -6,8 +6,8 @@
 //!   a record is lost        ─► the clock of the slice is reset
 //! ```
 //!
-//! A clock is written after the records that it covers, in the same log, and counts once the log is synced. So a store
-//! that loses the end of its log loses the clock entries together with their records.
+//! A clock entry is written to the same log as the records that it covers, after them, and takes effect once the log is
+//! synced. A store that loses the end of its log therefore never keeps a clock entry without its records.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -29,22 +29,22 @@ use crate::version::{Dot, History, Origin};
 pub struct Clocks {
     shard: ShardId,
     shards: u16,
-    /// The last dot that this shard has minted from each origin: all earlier dots are stored as well.
+    /// The last dot that this shard has minted from each origin. The writes of all earlier dots are stored as well.
     own: SliceClock,
     /// The last dots that any shard of the node had minted before this start.
     earlier: Vec<(ShardId, u16, Dot)>,
-    /// The origins with a dot in any batch so far.
+    /// The origins from which this shard has minted a dot in any batch so far.
     origins: BTreeSet<Origin>,
     slices: UnorderedMap<SliceId, Entry>,
-    /// The last own dot in the open batch.
+    /// The last dot that this shard has minted for the open batch.
     minted: Option<Dot>,
-    /// Entries for the open batch.
+    /// The changed clock entries to write with the open batch.
     changed: BTreeMap<SliceId, Entry>,
-    /// The newest entries that are written, and don't count until they are synced.
+    /// The newest clock entries that are written but not synced. An entry takes effect only once it is synced.
     pending: BTreeMap<SliceId, Entry>,
     /// The changes that are written and not synced.
     written: ClockChange,
-    /// GC watermark per slice: every owner has processed these dots, and no fallback holds one.
+    /// GC watermark per slice: every owner has processed these writes, and no fallback holds any of them.
     gc_watermark: Arc<SliceClocks>,
 }
 
@@ -52,7 +52,7 @@ pub struct Clocks {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Entry {
     joined: SliceClock,
-    /// The origins that the shard had drawn when a record was lost: their dots don't count for the slice.
+    /// The origins that the shard had used when the slice lost a record. The slice's clock excludes their dots.
     lost: BTreeSet<Origin>,
 }
 
@@ -97,8 +97,8 @@ impl Clocks {
         Ok(self)
     }
 
-    /// The own dots that count in a slice, the last one of each origin. The number of shards may have changed since
-    /// they were minted.
+    /// The last dot that this node has minted from each origin and that belongs in the clock of a slice. The node's
+    /// number of shards may have changed since the dots were minted.
     fn own(&self, slice: SliceId) -> impl Iterator<Item = Dot> {
         let of_slice = move |(shard, shards, _): &&(ShardId, u16, Dot)| {
             shard_of(slice.partition, *shards) == *shard
@@ -120,7 +120,7 @@ impl Clocks {
         gc_watermark.is_some_and(|gc_watermark| gc_watermark.covers(dot))
     }
 
-    /// Whether a dot was processed in a slice.
+    /// Whether the clock of a slice covers a dot, which means that this node has processed the write.
     pub fn covers(&self, slice: SliceId, dot: Dot) -> bool {
         let joined = self.slices.get(&slice).map(|entry| &entry.joined);
         let covers = |own: Dot| own.origin == dot.origin && dot.counter <= own.counter;
@@ -135,7 +135,7 @@ impl Clocks {
         clock
     }
 
-    /// Whether the clock of a slice has an entry for an origin in the history, or gets one with the next sync.
+    /// Whether the clock of a slice has an entry for any origin of `history`, or will have one after the next sync.
     pub fn claims(&self, slice: SliceId, history: &History) -> bool {
         let newest = self.changed.get(&slice).or(self.pending.get(&slice));
         let newest = newest.or(self.slices.get(&slice));
@@ -169,7 +169,7 @@ impl Clocks {
         self.origins.insert(dot.origin);
     }
 
-    /// Joins a peer's clock, once all the peer's records of the slice are merged.
+    /// Merges a peer's slice clock into the local clock. All the peer's records of the slice must be merged first.
     pub fn join(&mut self, slice: SliceId, clock: &SliceClock) {
         if !self.of(slice).includes(clock) {
             let newest = self.pending.get(&slice).or(self.slices.get(&slice));
@@ -179,7 +179,7 @@ impl Clocks {
         }
     }
 
-    /// Notes that a record of the slice is lost, which may have held any dot. `origin` is the shard's current origin.
+    /// Notes that the slice has lost a record, which may have held any dot. `origin` is the shard's current origin.
     pub fn lose(&mut self, slice: SliceId, origin: Origin) {
         self.origins.insert(origin);
         let entry = Entry {
@@ -214,7 +214,7 @@ impl Clocks {
         ClockChange { own, slices }
     }
 
-    /// Takes the change of a committed batch. The change counts once this batch or a later one is synced.
+    /// Notes the clock changes of a committed batch. They take effect once this batch or a later batch is synced.
     pub fn committed(&mut self, change: ClockChange, is_synced: bool) {
         self.written.own.join(&change.own);
         self.written.slices.extend(change.slices);
@@ -228,7 +228,7 @@ impl Clocks {
                 self.pending.remove(&slice);
             }
             let entry = self.slices.entry(slice).or_default();
-            // If they differ, a record was lost after this entry was written.
+            // If the `lost` sets differ, the slice has lost a record since this entry was written.
             if entry.lost == written.lost {
                 entry.joined.join(&written.joined);
             }

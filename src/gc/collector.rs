@@ -1,4 +1,4 @@
-//! The tombstone GC of one node: which exchanges count, when GC starts over, and the result of a round.
+//! Tombstone GC on one node: which exchanges advance a GC round, when GC starts over, and the result of a round.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,14 +12,14 @@ use crate::ring::Ring;
 use crate::time::Moment;
 use crate::version::Origin;
 
-/// The most awaited origins that are kept between two rounds. A later pass of the scrub finds the rest again.
+/// The most origins that are queued for closing between two GC rounds. A later scrub pass finds the others again.
 const AWAITED_ORIGINS_MAX: usize = 256;
 
 #[derive(Debug)]
 pub struct Collector {
     node: NodeId,
     grace: Duration,
-    /// The view and the peers for which the rounds are valid.
+    /// The layout view and the peers for which the GC rounds are valid.
     following: Option<(View, Vec<NodeId>)>,
     pub rounds: GcRounds,
     closing: OriginClosing,
@@ -29,11 +29,11 @@ pub struct Collector {
 /// The result of a complete round.
 #[derive(Debug)]
 pub struct GcRound {
-    /// Tombstones at or below it can be purged.
+    /// The new GC watermark: tombstones at or below the watermark can be purged.
     pub watermark: SliceClocks,
     /// Clocks that cover all dots of the origins that are closed now.
     pub closed: SliceClocks,
-    /// The origins of this node's shards: `closed` is valid only while they stay the same.
+    /// The origins of this node's shards. `closed` is valid only while these origins stay the same.
     pub own_origins: Vec<Origin>,
 }
 
@@ -50,8 +50,8 @@ impl Collector {
         }
     }
 
-    /// Starts over in each phase of a layout change, since other nodes may own the slices. Returns true if GC has
-    /// started over: the watermark is then invalid.
+    /// Restarts tombstone GC in each phase of a layout change, since the slices may have other owners. Returns true
+    /// after a restart, which invalidates the GC watermark.
     pub fn follow(&mut self, ring: &Ring, list: &MemberList) -> bool {
         let peers = ring.exchange_peers(self.node, list);
         let following = Some((ring.layout().view(), peers.clone()));
@@ -64,13 +64,13 @@ impl Collector {
         has_changed
     }
 
-    /// Notes origins whose closing would let records be purged or pruned.
+    /// Notes origins that must be closed before some records can be purged or pruned.
     pub fn await_origins(&mut self, origins: BTreeSet<Origin>) {
         let free = AWAITED_ORIGINS_MAX.saturating_sub(self.awaited.len());
         self.awaited.extend(origins.into_iter().take(free));
     }
 
-    /// Takes an exchange, which must have begun after the previous one had ended. Call [`follow`](Self::follow) first.
+    /// Notes a finished exchange, which must not overlap the previous exchange. Call [`follow`](Self::follow) first.
     pub fn exchanged(
         &mut self,
         ring: &Ring,

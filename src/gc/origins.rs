@@ -1,4 +1,4 @@
-//! When an origin is closed in a slice: all its dots count as processed (REPLICATION.md, section 5, rule c).
+//! Decides when to close an origin in a slice, so that all its dots count as processed (REPLICATION.md, 5, rule c).
 //!
 //! ```text
 //!   a record waits for the origin ─► 1: no shard mints dots from it
@@ -7,8 +7,8 @@
 //! ```
 //!
 //! A clock covers the writes that an owner has coordinated, but neither the writes of a fallback nor writes that their
-//! coordinator lost in a power failure. Each step is a whole round of [`GcRounds`](super::GcRounds), which begins by
-//! waiting for the maximum write age: so no message from before one step is still in flight in the next.
+//! coordinator lost in a power failure. Each step above is a whole round of [`GcRounds`](super::GcRounds), which begins
+//! by waiting for the maximum write age, so no message outlasts a step.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,21 +19,21 @@ use crate::repair::Exchanged;
 use crate::store::SliceId;
 use crate::version::{Dot, Origin};
 
-/// The rounds until an origin is closed.
+/// The number of GC rounds that an origin must pass before it is closed.
 const ROUNDS: u8 = 3;
 
 /// The origins that will be closed.
 #[derive(Debug, Default)]
 pub struct OriginClosing {
-    /// The origins of this node's shards. A change means that a shard may have lost a record.
+    /// The origins of this node's shards. If these origins change, a shard may have lost a record.
     own: Vec<Origin>,
-    /// The rounds that each origin has passed, by slice.
+    /// The number of GC rounds that each origin has passed, by slice.
     passed: BTreeMap<(SliceId, Origin), u8>,
 }
 
 impl OriginClosing {
-    /// Takes an exchange. Origins in use stay open. So do the origins of slices for which the peer holds records as a
-    /// fallback, or has records that this node lacks.
+    /// Notes a finished exchange. An origin stays open while a shard uses it. An origin also stays open in each slice
+    /// for which the peer holds records as a fallback, or has records that this node lacks.
     pub fn exchanged(&mut self, exchanged: &Exchanged) {
         if self.own != exchanged.own_origins {
             self.own.clone_from(&exchanged.own_origins);
@@ -57,10 +57,10 @@ impl OriginClosing {
         }
     }
 
-    /// Takes the end of a round: the slices that have passed it, and the origins that records wait for. Returns
-    /// the origins that are closed, as clocks that cover all their dots.
+    /// Ends a GC round, given the slices that have passed the round and the origins that records wait for. Returns the
+    /// closed origins, as clocks that cover all their dots.
     ///
-    /// An origin is closed in all slices, even if records of only one wait for it: nodes send equal clocks only once.
+    /// Closes an origin in all slices, even if only one slice waits: the clocks stay equal, and are sent only once.
     pub fn round_ended(&mut self, slices: &SliceClocks, awaited: &BTreeSet<Origin>) -> SliceClocks {
         let mut closed: BTreeMap<SliceId, SliceClock> = BTreeMap::new();
         self.passed.retain(|&(slice, origin), passed| {

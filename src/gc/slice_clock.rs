@@ -13,7 +13,7 @@ use crate::version::{Dot, Origin, Record, VersionVector};
 pub struct SliceClock(VersionVector);
 
 impl SliceClock {
-    /// Whether the dot was processed.
+    /// Whether the owner has processed the write with this dot.
     pub fn covers(&self, dot: Dot) -> bool {
         let up_to = self.0.get(dot.origin);
         up_to.is_some_and(|up_to| dot.counter <= up_to)
@@ -24,7 +24,7 @@ impl SliceClock {
         self.0.get(origin).unwrap_or(0)
     }
 
-    /// Adds every dot of the origin up to the counter.
+    /// Advances the clock to cover `dot` and all earlier dots of the same origin.
     pub fn cover(&mut self, dot: Dot) {
         self.0.raise(dot);
     }
@@ -43,14 +43,14 @@ impl SliceClock {
         Self(dots.collect())
     }
 
-    /// Whether this clock covers everything that another one does.
+    /// Whether this clock covers every dot that `other` covers.
     pub fn includes(&self, other: &Self) -> bool {
         self == other || other.dots().all(|dot| self.covers(dot))
     }
 
-    /// Whether a node with this clock does not need the record: the node has processed each write in the record's
-    /// history, so it has the values or knows that they are obsolete. A tombstone is always needed, since it may be the
-    /// only record that makes other values obsolete.
+    /// Whether a node with this clock can do without the record: the node has processed each write in the record's
+    /// history, so the node has the values or knows that they are obsolete. A tombstone is always needed, since the
+    /// tombstone may be the only record that makes other values obsolete.
     pub fn implies(&self, record: &Record) -> bool {
         let has_values = !record.versions().is_empty();
         has_values && record.history().is_within(|dot| self.covers(dot))

@@ -4,9 +4,9 @@
 //!   floor ── maximum write age ──► no fallback has a record ── an exchange with each owner ──► GC watermark
 //! ```
 //!
-//! The floor alone proves that every owner has seen the delete. But a record also keeps dedup ids: the ids of
-//! superseded writes, which guard against other attempts of these writes that no clock covers. Such an attempt is in
-//! flight for a limited time, or held by a fallback, or held by an owner: the three steps rule these out in order.
+//! The floor alone proves that every owner has seen the delete. But a record also keeps dedup ids, which stop a retry
+//! of a superseded write from restoring its value; no clock covers such a retry. A retry is either in flight for a
+//! limited time, or stored on a fallback, or stored on an owner. The three steps above rule out these cases in order.
 
 mod waits;
 
@@ -25,28 +25,28 @@ use crate::version::Record;
 
 pub use waits::KeptTombstone;
 
-/// The steps from a floor to the GC watermark. One peer that is down blocks them.
+/// The GC rounds that turn a floor into the GC watermark. A single peer that is down blocks the rounds.
 #[derive(Debug)]
 pub struct GcRounds {
-    /// The longest time for which an attempt of a write, or a message with its record, is still accepted.
+    /// The longest time after which a node still accepts a retry of a write, or a message with the write's record.
     max_write_age: Duration,
     peers: BTreeSet<NodeId>,
     /// The last clocks of each peer.
     reported: BTreeMap<NodeId, SliceClocks>,
     /// The slices for which each peer held records as a fallback.
     stands_in: BTreeMap<NodeId, BTreeSet<SliceId>>,
-    /// The floors of the slices that have passed all steps so far.
+    /// The floors of the slices that have passed all steps of the current GC round so far.
     candidates: SliceClocks,
     step: Stage,
 }
 
 #[derive(Debug)]
 enum Stage {
-    /// Attempts of the covered writes may be in flight.
+    /// The grace period: retries of the writes at or below the floor may still be in flight.
     Aging(Moment),
     /// The peers that have not reported their fallback slices since the grace period ended.
     Asking(BTreeSet<NodeId>),
-    /// The peers with which this step still needs an exchange.
+    /// The peers with which this node still needs an exchange before the GC round ends.
     Exchanging(BTreeSet<NodeId>),
 }
 
@@ -63,8 +63,8 @@ impl GcRounds {
         }
     }
 
-    /// Takes the end of an exchange that began at `began`; `others` names the other owners of a slice. If the exchange
-    /// completes the last step, returns the GC watermark of each slice.
+    /// Notes the end of an exchange that began at `began`; `others` names the other owners of a slice. If the exchange
+    /// completes the GC round, returns the GC watermark of each slice.
     pub fn exchanged(
         &mut self,
         peer: NodeId,
@@ -117,7 +117,7 @@ impl GcRounds {
     }
 }
 
-/// Whether a record, whose checksum is verified already, is a tombstone at or below the GC watermark.
+/// Whether a record is a tombstone at or below the GC watermark. The caller must have verified the checksum.
 pub(crate) fn is_below_watermark(
     gc_watermark: &SliceClocks,
     key: &StoredKey,

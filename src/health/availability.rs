@@ -1,7 +1,7 @@
 //! Whether every key is served at the consistency levels of its bucket.
 //!
-//! The result is an estimate: it uses the owners of the newest epoch, a quorum by zone counts as a majority, and a
-//! rebuilding node counts for no read, although it serves the slices that it has already.
+//! Availability is only estimated. The estimate uses the owners of the newest epoch, treats a quorum by zone as a
+//! majority, and assumes that a rebuilding node serves no reads, although the node serves its complete slices.
 
 use super::cause::Cause;
 use super::connectivity::is_cut_off;
@@ -17,7 +17,7 @@ struct Serving {
     writes: bool,
 }
 
-/// One cause that names all buckets with unavailable keys, or none.
+/// A single cause that names all buckets with unavailable keys; no cause if all keys are available.
 pub(super) fn causes(seen: &Observations<'_>) -> Vec<Cause> {
     let (serving, lists) = (serving(seen), &seen.ring.owners);
     let fails = |bucket: &Bucket, list: &[NodeId]| !is_available(bucket, list, &serving);

@@ -12,10 +12,10 @@ use crate::store::{DiskPressure, DiskUsage};
 pub enum Cause {
     /// Some keys have too few owners that serve them.
     NoQuorum {
-        /// The partitions of these keys.
+        /// The number of partitions with unavailable keys.
         partitions: usize,
         of_partitions: usize,
-        /// The names of their buckets.
+        /// The names of the buckets with unavailable keys.
         buckets: Vec<String>,
     },
     /// A node with data does not reply.
@@ -23,7 +23,7 @@ pub enum Cause {
     /// A node replies to clients, but not to its peers.
     Unreachable {
         node: NodeId,
-        /// The peers that can't connect to it.
+        /// The peers that can't connect to the node.
         from: Vec<NodeId>,
     },
     /// A node was force-removed, and is still in the layout.
@@ -42,11 +42,11 @@ pub enum Cause {
     DiskPressure { node: NodeId, disk: DiskUsage },
     /// The clock of a node is off by more than the limit.
     ClockOff { node: NodeId, clock: ClockStatus },
-    /// An operator has paused a background job, which outlives restarts.
+    /// An operator has paused a background job. The job stays paused across restarts.
     JobPaused { job: &'static str },
     /// A shard of a node has stopped reporting.
     Blocked { node: NodeId },
-    /// An extension waits for its restart, or has ended.
+    /// An extension is waiting to be restarted, or has stopped.
     ExtensionFailed {
         node: NodeId,
         extension: String,

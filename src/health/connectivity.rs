@@ -5,10 +5,10 @@ use crate::failure::PeerState;
 use crate::message::client::StatusDescription;
 use crate::node::NodeId;
 
-/// Links to and from a node that has just started are down until the next connection attempt, which is no fault.
+/// For this long after a node starts, links to and from the node may be down without counting as a fault.
 const GRACE_MS: u64 = 5000;
 
-/// The nodes that can't connect to a target that is up. An isolated node counts only if the target is isolated too.
+/// The nodes that can't connect to a running target. An isolated node is listed only if the target is isolated too.
 pub(super) fn unreachable_from(seen: &Observations<'_>, target: &StatusDescription) -> Vec<NodeId> {
     let counts = |peer: &StatusDescription| !is_cut_off(seen, peer) || is_cut_off(seen, target);
     let peers = seen.statuses.iter();

@@ -7,10 +7,10 @@ use crate::membership::MemberState;
 use crate::message::client::{ClusterMember, ExtensionState, StatusDescription};
 use crate::store::DiskPressure;
 
-/// Shards report every few milliseconds, but a busy machine may stall a shard for seconds.
+/// A shard that is silent for this long counts as blocked. Shards report every few ms, but may stall for seconds.
 const BLOCKED_MS: u64 = 10_000;
 
-/// The causes of all members, by id.
+/// The health problems of all members, ordered by node id.
 pub(super) fn causes(seen: &Observations<'_>) -> Vec<Cause> {
     let mut causes = Vec::new();
     for member in &seen.cluster.members {

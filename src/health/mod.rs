@@ -1,7 +1,7 @@
 //! The health of a cluster: one verdict and its causes, from what its nodes report.
 //!
-//! A member is up if it has replied to the health check. Gossip takes some twenty seconds to detect a failed node, so
-//! the failure detector is not used here.
+//! A member counts as up if it has replied to the health check. The verdict does not use the failure detector, since
+//! gossip takes some twenty seconds to detect a failed node.
 
 mod availability;
 mod cause;
@@ -28,13 +28,13 @@ pub enum Verdict {
     Unavailable,
 }
 
-/// A verdict with its causes. It is displayed as one line.
+/// A health verdict with its causes, displayed as one line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Health {
     pub verdict: Verdict,
     /// The nodes that own data or may still hold some, without the force-removed ones.
     pub nodes: usize,
-    /// How many of these nodes have replied.
+    /// How many of `nodes` have replied to the health check.
     pub nodes_up: usize,
     /// The problems, each listed once.
     pub causes: Vec<Cause>,

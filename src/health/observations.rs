@@ -1,4 +1,4 @@
-//! The input of a verdict.
+//! The observations from which the health verdict is computed.
 
 use crate::bucket::Bucket;
 use crate::membership::MemberState;
@@ -27,7 +27,7 @@ impl Observations<'_> {
         self.status(node).is_some()
     }
 
-    /// The nodes that the cluster needs: not the drained, the force-removed, or nodes before their first commit.
+    /// The nodes that the cluster needs: all except drained nodes, force-removed nodes and nodes that wait to join.
     pub(super) fn data_nodes(&self) -> Vec<NodeId> {
         let members = self.cluster.members.iter();
         let needed = members.filter(|own| own.has_data && own.state != MemberState::Removed);

@@ -13,16 +13,16 @@ pub struct HintCounts(BTreeMap<NodeId, OwnerHints>);
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct OwnerHints {
     pub hints: u64,
-    /// The bytes of their keys and values.
+    /// The total size of the hints' keys and values, in bytes.
     pub bytes: u64,
     /// The time at which the oldest hint was recorded.
     pub oldest: Option<WallTime>,
-    /// Slices whose hints were not recorded, so that the owner has to repair them by anti-entropy.
+    /// The number of slices whose hints were not recorded. The owner has to repair these slices by anti-entropy.
     pub dirty_slices: u64,
 }
 
 impl HintCounts {
-    /// Counts an entry of the hints family.
+    /// Counts an entry of the column family of hints.
     pub(super) fn add(&mut self, key: &bytes::Bytes, value: &[u8]) {
         if let Some(mark) = DirtySlice::parse(key) {
             self.0.entry(mark.owner).or_default().dirty_slices += 1;

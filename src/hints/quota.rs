@@ -8,9 +8,9 @@ use crate::node::NodeId;
 /// The limits on the bytes of hints on a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HintBounds {
-    /// For one owner.
+    /// The limit on the hints for one owner.
     pub of_owner: u64,
-    /// For all owners together.
+    /// The limit on the hints for all owners together.
     pub in_all: u64,
 }
 
@@ -18,7 +18,7 @@ pub struct HintBounds {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HintQuota {
     in_all: u64,
-    /// For an owner without hints.
+    /// The quota for an owner that has no hints yet.
     of_owner: u64,
     of_owners: BTreeMap<NodeId, u64>,
 }

@@ -28,7 +28,7 @@ impl HintScan {
         }
     }
 
-    /// Counts a range. Returns the totals after the last range.
+    /// Counts the hints in one range read. Returns the totals after the last range.
     pub fn count(&mut self, read: &RangeRead) -> Option<HintCounts> {
         for (key, value) in &read.entries {
             self.counts.add(key, value);

@@ -24,7 +24,7 @@ struct Deliveries {
 }
 
 impl HintStats {
-    /// Takes the counts of a new scan.
+    /// Stores the counts of a new scan.
     pub fn counted(&mut self, counts: HintCounts, now: Moment) {
         self.counts = counts;
         self.counted = Some(now);
@@ -96,7 +96,7 @@ impl HintStats {
     }
 }
 
-/// The bytes of `hints` out of `of_hints` hints, assuming that all have the same size.
+/// Estimates the size of `hints` hints, given that `of_hints` hints take `bytes` bytes.
 fn share(bytes: u64, hints: u64, of_hints: u64) -> u64 {
     let share = u128::from(bytes) * u128::from(hints) / u128::from(of_hints.max(1));
     u64::try_from(share).unwrap_or(u64::MAX)

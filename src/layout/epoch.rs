@@ -16,9 +16,9 @@ use crate::node::NodeId;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LayoutMember {
     pub node: NodeId,
-    /// Its address for clients.
+    /// The member's address for clients.
     pub client: String,
-    /// Its address for nodes.
+    /// The member's address for other nodes.
     pub bridge: String,
 }
 
@@ -32,9 +32,9 @@ impl fmt::Display for Revision {
 /// The members, and the owners of every partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Epoch {
-    /// Its number; the first is 1.
+    /// The number of the epoch; the first epoch is 1.
     pub number: u64,
-    /// The revision of the previous layout, whose members chose this one.
+    /// The revision of the previous layout, whose members chose this layout.
     pub after: Revision,
     /// The forced commits that have excluded lost members.
     pub lineage: Lineage,
@@ -44,16 +44,16 @@ pub struct Epoch {
     pub owners: Vec<Vec<NodeId>>,
     /// Decommissioned nodes that may still hold the only copy of a record.
     pub decommissioned: Vec<FormerMember>,
-    /// The capacities and zones by which the owners were chosen; none for the first epoch.
+    /// The capacities and zones by which the owners were chosen; empty in the first epoch.
     pub candidates: Vec<Candidate>,
-    /// The last commits, this one included; none for the first epoch.
+    /// The most recent commits, including the commit of this epoch; empty in the first epoch.
     pub history: Vec<EpochRecord>,
     /// The cluster's buckets and settings.
     pub metadata: Metadata,
 }
 
-/// The order of the layouts of a lineage. Each layout has its own Paxos instance, and advances either the epoch or the
-/// metadata revision.
+/// The position of a layout within its lineage. Each layout is chosen by its own Paxos instance, and advances either
+/// the epoch or the metadata revision.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
@@ -66,7 +66,7 @@ pub struct Revision {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FormerMember {
     pub node: NodeId,
-    /// The first epoch without it.
+    /// The first epoch in which the node is no longer a member.
     pub since: u64,
 }
 
@@ -96,7 +96,7 @@ impl Epoch {
         }
     }
 
-    /// The same epoch with the next revision of its metadata, in which entries may be added, changed and deleted.
+    /// The same epoch with the next metadata revision. `change` may add, change and delete metadata entries.
     #[must_use]
     pub fn revised(&self, change: impl FnOnce(&mut Metadata)) -> Self {
         let mut next = self.clone();
@@ -111,8 +111,8 @@ impl Epoch {
         self.members.len() / 2 + 1
     }
 
-    /// The number of the next epoch. A new lineage skips numbers, so that its epochs are newer than any of the previous
-    /// lineage, in which the lost members may have committed more epochs.
+    /// The number of the next epoch. A new lineage skips some numbers, so that its epochs are newer than any epoch that
+    /// the lost members may have committed in the previous lineage.
     pub fn next_number(&self, lineage: &Lineage) -> u64 {
         match *lineage == self.lineage {
             true => self.number + 1,
@@ -150,8 +150,8 @@ impl Epoch {
         zones.filter(|_| are_several).collect()
     }
 
-    /// The members that do not own a partition, by the hash of node and partition: removing one keeps the order of the
-    /// others (rendezvous hashing: Thaler and Ravishankar, 1998).
+    /// The members that don't own a partition, ordered by a hash of node and partition. Removing a member keeps the
+    /// order of the other members (rendezvous hashing: Thaler and Ravishankar, 1998).
     fn fallbacks(&self, partition: u64, owners: &[NodeId]) -> Vec<NodeId> {
         let members = self.members.iter().map(|member| member.node);
         let mut others: Vec<_> = members.filter(|node| !owners.contains(node)).collect();
@@ -161,11 +161,11 @@ impl Epoch {
 }
 
 impl Value for Epoch {
-    /// A layout that begins a lineage adopts no ordinary layout: the lost members may have chosen another one.
+    /// The proposer of a new lineage adopts no ordinary layout: the lost members may have chosen a different layout.
     ///
-    /// An ordinary layout adopts none that begins a lineage. A layout that begins a lineage does not adopt another such
-    /// layout that excludes all the same members: the other's proposer is a voter, and would not vote if it followed
-    /// its own layout. Having voted, it never will follow it.
+    /// The proposer of an ordinary layout adopts no new lineage. Nor does the proposer of a new lineage adopt an
+    /// earlier lineage that excludes all the same members. The earlier proposer is a voter, and would not vote if it
+    /// followed its own layout; once the earlier proposer has voted, it never follows that layout.
     fn must_adopt(&self, accepted: &Self) -> bool {
         let (own, other) = (&self.lineage, &accepted.lineage);
         let may_be_followed = || own.lost().any(|node| !other.has_lost(node));
@@ -178,8 +178,8 @@ impl Value for Epoch {
     }
 }
 
-/// Orders the fallbacks so that zones with the fewest earlier nodes come first. A write then still spans its zones
-/// while an owner is down, and so does a later bucket with a larger n.
+/// Orders the fallbacks so that the zones with the fewest nodes earlier in the list come first. Writes then span
+/// several zones even while an owner is down, or when a bucket with a larger n is created later.
 fn spread(list: &mut [NodeId], owners: usize, zones: &BTreeMap<NodeId, &str>) {
     if zones.is_empty() {
         return;

@@ -8,7 +8,7 @@ use crate::node::NodeId;
 use crate::time::WallTime;
 
 impl Epoch {
-    /// Records the commit in the history. Of equal plans from two nodes, Paxos chooses one with its record.
+    /// Records the commit in the history. If two nodes propose equal plans, only the chosen plan's record is kept.
     #[must_use]
     pub fn committed(
         mut self,
@@ -35,8 +35,8 @@ impl Epoch {
         self.members == other.members && self.owners == other.owners
     }
 
-    /// The capacity and the zone by which a member got its partitions. The first epoch gives all members the same share,
-    /// and knows no zones.
+    /// The capacity and the zone by which a member got its partitions. In the first epoch all members have the same
+    /// share, and no zone.
     pub fn settings_of(&self, node: NodeId) -> Option<(u32, &str)> {
         let candidate = self.candidates.iter().find(|own| own.node == node);
         let is_member = self.members.iter().any(|member| member.node == node);

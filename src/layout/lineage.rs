@@ -11,7 +11,7 @@ pub struct Lineage(Vec<Fork>);
 /// The beginning of a lineage.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 struct Fork {
-    /// Random, to distinguish two halves of a cluster that have each excluded the other.
+    /// A random id, which distinguishes two halves of a cluster that have each excluded the other half.
     id: u64,
     /// The force-removed members.
     lost: Vec<NodeId>,
@@ -37,13 +37,13 @@ impl Lineage {
         self.0.len()
     }
 
-    /// The ids of all its forks, the oldest first.
+    /// The ids of all forks of this lineage, the oldest first.
     pub fn ids(&self) -> Vec<u64> {
         self.0.iter().map(|fork| fork.id).collect()
     }
 
-    /// Whether a node of this lineage must stop when the lineage with the ids `other` has force-removed it. The node
-    /// keeps running if its own lineage has forked separately.
+    /// Whether a node of this lineage must stop after the lineage with the ids `other` has force-removed the node. The
+    /// node keeps running if its own lineage has forked separately.
     pub fn ends_for(&self, other: &[u64]) -> bool {
         other.starts_with(&self.ids())
     }
@@ -53,12 +53,12 @@ impl Lineage {
         self.0.starts_with(&other.0)
     }
 
-    /// The members that its forks have force-removed, permanently.
+    /// The members that the forks of this lineage have permanently force-removed.
     pub fn lost(&self) -> impl Iterator<Item = NodeId> {
         self.0.iter().flat_map(|fork| &fork.lost).copied()
     }
 
-    /// Whether one of its forks has force-removed a node.
+    /// Whether a fork of this lineage has force-removed a node.
     pub fn has_lost(&self, node: NodeId) -> bool {
         self.lost().any(|lost| lost == node)
     }

@@ -7,7 +7,7 @@ use crate::bucket::Bucket;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Metadata {
-    /// The number of changes since the cluster was founded. The higher revision wins, whatever it contains.
+    /// The number of metadata changes since the cluster was founded. Metadata with a higher revision always wins.
     pub revision: u32,
     /// All buckets but the default one, in the order of their creation.
     pub buckets: Vec<Bucket>,

@@ -1,7 +1,7 @@
 //! Layouts: the owners of each partition, as numbered epochs (REPLICATION.md, section 9).
 //!
-//! Epoch 1 comes from the configuration. The members of each epoch choose the next one by Paxos, and a rebalance moves
-//! records to their new owners phase by phase (`wire/layout/view.rs`).
+//! Epoch 1 comes from the configuration. The members of each epoch choose the next epoch by Paxos, and a rebalance
+//! moves records to their new owners phase by phase (`wire/layout/view.rs`).
 
 pub mod claim;
 mod epoch;
@@ -30,7 +30,7 @@ pub use lineage::Lineage;
 pub use metadata::Metadata;
 pub use placement::Placement;
 
-/// The nodes of a partition in order of preference: the first n own its keys.
+/// The nodes of a partition in order of preference. The first n nodes own the partition's keys.
 pub type PreferenceList = Arc<[NodeId]>;
 
 /// A layout as nodes store and exchange it.
@@ -44,7 +44,7 @@ pub struct LayoutState {
 }
 
 impl LayoutState {
-    /// Its key in the column family of node metadata. A node stores none before the first layout change.
+    /// The layout's key in the column family of node metadata. A node stores no layout before the first layout change.
     pub const KEY: &'static [u8] = b"layout";
 
     pub fn to_bytes(&self) -> Bytes {
@@ -63,7 +63,7 @@ impl LayoutState {
         }
     }
 
-    /// Whether a node may switch to `next`: it descends from this layout, and has not force-removed the node.
+    /// Whether a node may switch to `next`, which must descend from this layout and must not force-remove the node.
     pub fn leads_to(&self, next: &Self, node: NodeId) -> bool {
         let lineage = &next.epoch.lineage;
         lineage.continues(&self.epoch.lineage) && !lineage.has_lost(node)
@@ -114,7 +114,7 @@ impl LayoutState {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Layout {
     state: LayoutState,
-    /// The members of both epochs.
+    /// The members of the newest epoch, and of the previous epoch during a layout change.
     members: Vec<LayoutMember>,
     lists: Vec<PreferenceList>,
     /// The preference lists of the previous epoch; empty once the phase is stable.
@@ -141,7 +141,7 @@ impl Layout {
         let mut members = state.epoch.members.clone();
         let before = former.into_iter().flat_map(|former| &former.members);
         members.extend(before.filter(|own| !lost.contains(&own.node)).cloned());
-        // The sort is stable: a member has its new address.
+        // The sort is stable, so a member of both epochs keeps its address from the newest epoch.
         members.sort_by_key(|member| member.node);
         members.dedup_by_key(|member| member.node);
         Self {
@@ -173,13 +173,13 @@ impl Layout {
         &self.state.epoch.lineage
     }
 
-    /// The logarithm of the number of partitions.
+    /// The base-2 logarithm of the number of partitions.
     pub fn partition_bits(&self) -> u8 {
         // At most 16, as partitions have ids of 16 bits.
         u8::try_from(self.lists.len().trailing_zeros()).unwrap_or(0)
     }
 
-    /// The members of both epochs by id, except force-removed ones.
+    /// The members of the newest and the previous epoch, sorted by id, except force-removed members.
     pub fn members(&self) -> &[LayoutMember] {
         &self.members
     }
@@ -188,7 +188,7 @@ impl Layout {
         self.members.iter().find(|member| member.node == node)
     }
 
-    /// Every member in order of preference in the newest epoch.
+    /// The preference list of a partition in the newest epoch, which contains every member.
     pub fn preference_list(&self, partition: PartitionId) -> &PreferenceList {
         &self.lists[usize::from(partition.0) % self.lists.len()]
     }
@@ -205,7 +205,7 @@ impl Layout {
         Some((first_of(old, n), first_of(new, n)))
     }
 
-    /// The places of these owners by zone, the zone of `node` first.
+    /// The places of these owners, grouped by zone, with the zone of `node` first.
     pub fn zones(&self, owners: &[NodeId], node: NodeId) -> Zones {
         self.zoning.zones(owners, node)
     }
@@ -215,14 +215,14 @@ impl Layout {
         self.zoning.near(owners, node)
     }
 
-    /// The zone of a member by the newest epoch; empty if it has none there.
+    /// The zone of a member in the newest epoch; empty if the member has no zone in that epoch.
     pub fn zone(&self, node: NodeId) -> &str {
         let mut candidates = self.state.epoch.candidates.iter();
         let member = candidates.find(|member| member.node == node);
         member.map_or("", |member| &member.zone)
     }
 
-    /// The nodes of a slice: a partition, for buckets with this n.
+    /// The owners and fallbacks of a partition, for buckets with the replication factor `n`.
     pub fn placement(&self, partition: PartitionId, n: u8) -> Placement {
         let new = (self.preference_list(partition), n);
         let Some(OldOwners { nodes, left, lost }) = self.old_owners(partition, n) else {
@@ -231,7 +231,7 @@ impl Layout {
         let old = (&nodes, left);
         match self.state.phase {
             Phase::Announced if lost == 0 => Placement::settled(old),
-            // Otherwise a write would have too few copies while one of the new owners is down.
+            // If an old owner is force-removed, a write would otherwise get too few copies while a new owner is down.
             Phase::Announced | Phase::WritingBoth | Phase::Copying => {
                 Placement::moving(old, new).with_lost(lost)
             }
@@ -240,11 +240,11 @@ impl Layout {
         }
     }
 
-    /// The owners before the current layout change. `None` if all were force-removed: then no node has the partition's
-    /// keys, and no old owner has to be asked for them.
+    /// The owners of a partition before the current layout change. `None` if all these owners were force-removed: no
+    /// node has the partition's keys any more, so requests need not ask an old owner.
     ///
-    /// A quorum of the remaining owners has each write that any of them has: r and w are capped at their number, and if
-    /// r + w > n, either one of the two is all of them, or the two overlap (decision 50).
+    /// A read quorum of the remaining owners finds each write that any of them has. Both r and w are capped at the
+    /// number of remaining owners, so with r + w > n a read quorum still overlaps a write quorum (decision 50).
     fn old_owners(&self, partition: PartitionId, n: u8) -> Option<OldOwners> {
         let old = self.former.get(usize::from(partition.0))?;
         if self.lost.is_empty() || failpoints::is_planted(PlantedBug::CountTheLost) {
@@ -258,8 +258,8 @@ impl Layout {
         (left > 0).then_some(OldOwners { nodes, left, lost })
     }
 
-    /// The owners that reads ask, plus the force-removed owners that reads would ask. A write from before the removal
-    /// may be on any w of them.
+    /// The owners that a read is sent to, plus the force-removed owners that a read would otherwise be sent to. A write
+    /// from before the removal may be on any w of these nodes.
     pub fn readers_and_lost(&self, partition: PartitionId, n: u8) -> &[NodeId] {
         let first = |list| first_of(list, n);
         let old = self.former.get(usize::from(partition.0)).map(first);
@@ -269,7 +269,7 @@ impl Layout {
         old.filter(is_left).unwrap_or(new)
     }
 
-    /// The force-removed members of the previous epoch: the layout change does not wait for them.
+    /// The force-removed members of the previous epoch, which the layout change does not wait for.
     pub fn lost(&self) -> &BTreeSet<NodeId> {
         &self.lost
     }
@@ -278,7 +278,7 @@ impl Layout {
 /// A preference list of the previous epoch, without force-removed members.
 struct OldOwners {
     nodes: PreferenceList,
-    /// The number of remaining owners: the first nodes.
+    /// The number of owners that are not force-removed. These owners come first in the list.
     left: u8,
     /// The number of force-removed owners.
     lost: u8,

@@ -8,20 +8,20 @@ use crate::quorum::Places;
 /// fallbacks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Placement {
-    /// All members.
+    /// All members: the owners, followed by the fallbacks.
     pub nodes: PreferenceList,
-    /// The number of nodes that reads ask: the first ones.
+    /// The number of owners that a read is sent to. These owners come first in `nodes`.
     readers: u8,
-    /// The number of owners in both epochs: the readers and the nodes after them.
+    /// The number of owners in the old and the new epoch together. These owners come before the fallbacks in `nodes`.
     owners: u8,
-    /// The places of the owners in the other epoch; none if the slice does not move.
+    /// The places of the owners in the epoch that reads don't use; empty if the slice does not move.
     joint: Places,
-    /// The number of force-removed owners that reads would otherwise ask too.
+    /// The number of force-removed owners that a read would otherwise be sent to.
     lost: u8,
 }
 
 impl Placement {
-    /// A slice that stays where it is: the first n nodes own it.
+    /// The placement of a slice that does not move: the first n nodes own the slice.
     pub(super) fn settled((nodes, n): (&PreferenceList, u8)) -> Self {
         let owners = n.min(u8::try_from(nodes.len()).unwrap_or(u8::MAX));
         Self {
@@ -33,7 +33,7 @@ impl Placement {
         }
     }
 
-    /// A slice that moves: reads ask the owners in `read`, and writes go to the owners in `other` as well.
+    /// The placement of a slice that moves: reads go to the owners in `read`, and writes also to the owners in `other`.
     pub(super) fn moving(read: (&PreferenceList, u8), other: (&PreferenceList, u8)) -> Self {
         let settled = Self::settled(read);
         let ((read, _), (other, n)) = (read, other);
@@ -63,19 +63,19 @@ impl Placement {
         }
     }
 
-    /// Sets the number of force-removed owners that reads would otherwise ask too.
+    /// Sets the number of force-removed owners that a read would otherwise be sent to.
     #[must_use]
     pub(super) fn with_lost(self, lost: u8) -> Self {
         Self { lost, ..self }
     }
 
-    /// The number of owners that reads ask, plus the force-removed ones: each write is on w of them.
+    /// The number of owners that serve reads, plus the force-removed owners. Each write is on w of these nodes.
     pub fn readers_and_lost(&self) -> u8 {
         self.readers + self.lost
     }
 
-    /// Adds a node that holds the key. If it is not an owner, it gets the first place after the owners. It need not be
-    /// a member any more.
+    /// Adds a node that holds the key. A node that is not an owner gets the first place after the owners, even if the
+    /// node is no longer a member.
     #[must_use]
     pub fn held_by(mut self, node: NodeId) -> Self {
         if !self.owners().contains(&node) {
@@ -87,17 +87,17 @@ impl Placement {
         self
     }
 
-    /// The owners that reads ask, in order of preference.
+    /// The owners that a read is sent to, in order of preference.
     pub fn readers(&self) -> &[NodeId] {
         &self.nodes[..usize::from(self.readers)]
     }
 
-    /// The owners in both epochs.
+    /// The owners of the slice; during a layout change, both the old and the new owners.
     pub fn owners(&self) -> &[NodeId] {
         &self.nodes[..usize::from(self.owners)]
     }
 
-    /// The places of the owners in the other epoch; none if the slice does not move.
+    /// The places of the owners in the epoch that reads don't use; empty if the slice does not move.
     pub fn joint(&self) -> Places {
         self.joint
     }

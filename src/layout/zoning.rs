@@ -15,12 +15,12 @@ type Numbers = BTreeMap<NodeId, usize>;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Zoning {
     zones: Numbers,
-    /// Each node's zone in the older of its epochs.
+    /// Each node's zone in the previous epoch, or in the newest epoch for a node that has just joined.
     former: Numbers,
 }
 
 impl Zoning {
-    /// The zones of these members; the last one counts if one is named twice.
+    /// The zones of these members. If a member is listed twice, its last entry counts.
     pub(super) fn new<'a>(candidates: impl Iterator<Item = &'a Candidate>) -> Self {
         let candidates: Vec<_> = candidates.collect();
         Self {
@@ -40,7 +40,7 @@ impl Zoning {
         near
     }
 
-    /// The places of the owners by zone, the zone of `node` first.
+    /// The places of the owners, grouped by zone, with the zone of `node` first.
     pub(super) fn zones(&self, owners: &[NodeId], node: NodeId) -> Zones {
         if self.zones.is_empty() {
             let own = Places::first(u8::try_from(owners.len()).unwrap_or(u8::MAX));
@@ -58,7 +58,7 @@ impl Zoning {
         }
     }
 
-    /// The smallest majority of these owners in any one zone, in either epoch.
+    /// The size of the smallest per-zone majority of these owners, over all zones of the old and the new epoch.
     fn least_majority(&self, owners: &[NodeId]) -> u8 {
         let all = u8::try_from(owners.len()).unwrap_or(u8::MAX);
         let zones = [&self.zones, &self.former].map(|numbers| sorted(numbers, owners));
@@ -84,7 +84,7 @@ fn numbers<'a>(candidates: impl Iterator<Item = &'a Candidate>) -> Numbers {
     }
 }
 
-/// The places of the owners by zone. An owner that is decommissioned by the first epoch with zones is in no zone.
+/// The places of the owners, grouped by zone. An owner that left just as zones were introduced is in no zone.
 fn sorted(numbers: &Numbers, owners: &[NodeId]) -> BTreeMap<usize, Places> {
     let mut zones: BTreeMap<usize, Places> = BTreeMap::new();
     for (place, owner) in owners.iter().enumerate() {

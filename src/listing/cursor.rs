@@ -4,8 +4,8 @@
 //!   bucket u32 | partition u16 | stored key … | xxh3 u64 of the preceding bytes
 //! ```
 //!
-//! All big-endian. A listing from a wrong position would silently omit keys, so a cursor names its
-//! bucket and has a checksum.
+//! All numbers are big-endian. A listing from a wrong position would silently omit keys, so a cursor names its bucket
+//! and has a checksum.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use xxhash_rust::xxh3::xxh3_64;
@@ -14,7 +14,7 @@ use super::CursorError;
 use crate::key::{BucketId, PartitionId};
 use crate::store::{SliceId, StoredKey};
 
-/// Bucket and partition.
+/// The bytes of the bucket id and the partition at the start of a cursor.
 const PREFIX_LEN: usize = 6;
 
 const SUM_LEN: usize = 8;
@@ -27,8 +27,8 @@ pub(super) struct Cursor {
     pub(super) after: Bytes,
 }
 
-/// The position of a cursor: the listing continues after this stored key, or at the first key with this prefix. Test
-/// checkers compare stored keys with it; for all other callers a cursor is opaque.
+/// The position of a cursor: the listing continues after this stored key, or at the first key with this prefix. Only
+/// test checkers use the position; for all other callers a cursor is opaque.
 pub fn position_of(cursor: &Bytes) -> Result<Bytes, CursorError> {
     let Cursor {
         partition, after, ..
@@ -47,7 +47,7 @@ impl Cursor {
         }
     }
 
-    /// Decodes and checks a cursor for this bucket; no bytes mean the start.
+    /// Decodes and checks a cursor for this bucket; an empty cursor means the start of the bucket.
     pub(super) fn parse(
         bytes: &Bytes,
         bucket: BucketId,
@@ -96,7 +96,7 @@ impl Cursor {
         })
     }
 
-    /// Whether its key belongs to its partition's slice. The key may be another bucket's.
+    /// Whether the cursor's stored key lies in the cursor's slice. The key may belong to another bucket.
     fn is_within(&self, n: u8) -> bool {
         let partition = PartitionId(self.partition);
         StoredKey::parse(self.after.clone())

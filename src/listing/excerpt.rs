@@ -10,7 +10,7 @@ use crate::message::replica::{ReplicaList, ReplicaListed};
 use crate::store::{Family, Range, RangeRead, SliceId, StoredKey, successor};
 use crate::version::Record;
 
-/// A request for keys, at one owner.
+/// A listing's request for keys, as executed by one owner.
 #[derive(Clone, Debug)]
 pub struct Excerpt {
     list: ReplicaList,
@@ -23,14 +23,14 @@ impl Excerpt {
         Self { list, n }
     }
 
-    /// The range to read. It includes keys of other buckets of the slice.
+    /// The key range to read. The range includes the keys of other buckets in the same slice.
     pub fn range(&self) -> Range {
         let partition = PartitionId(self.list.partition);
         let (first, until) = StoredKey::range_of(SliceId {
             partition,
             n: self.n,
         });
-        // A cursor comes from a client: it must not lead outside the slice.
+        // A cursor comes from a client, so clamp the range to the slice.
         let from = first.max(match &self.list.after {
             after if failpoints::is_planted(PlantedBug::BeginWithTheLastKey) => after.clone(),
             after => successor(after),
@@ -57,7 +57,7 @@ impl Excerpt {
                 return listed;
             }
             if self.is_of_bucket(&key) || failpoints::is_planted(PlantedBug::ListOtherBuckets) {
-                // A corrupt record is listed: it exists, and a read reports the error.
+                // A corrupt record is listed: the key exists, and a read of the key reports the error.
                 let live = Record::decode(&record).map_or(true, |record| record.siblings() > 0);
                 listed.keys.push((key.clone(), live));
             }

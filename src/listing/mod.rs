@@ -1,9 +1,8 @@
 //! Listing the keys of a bucket.
 //!
-//! A listing walks the partitions in order and requests the next keys from r owners of each. A key is
-//! listed if any of them has a live value: a key whose delete has not reached every owner may still be
-//! listed, an existing one is never omitted. An owner that does not reply in time is replaced by
-//! another.
+//! A listing walks the partitions in order, and asks r owners of each partition for the next keys. A key is listed if
+//! any of the r owners has a live value. A listing never omits an existing key, but may include a key whose delete has
+//! not reached every owner. If an owner does not reply in time, the listing asks another owner.
 //!
 //! ```text
 //!   Listing ── Ask(owner, ReplicaList) ──►  Range of the owner's store

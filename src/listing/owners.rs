@@ -1,4 +1,4 @@
-//! The choice of owners for a listing's requests: one per required reply, and one more for each slow owner.
+//! Chooses the owners that a listing asks: one owner per required reply, and one more for each slow owner.
 
 use std::collections::BTreeSet;
 
@@ -13,14 +13,14 @@ pub(super) struct Owners {
     asked: Vec<NodeId>,
     /// Owners that were asked and have not replied.
     in_flight: Vec<NodeId>,
-    /// The time from which the owners in flight count as slow.
+    /// The time after which the owners that have not replied count as slow.
     hedge_at: Moment,
-    /// Slow owners: asked last, and not counted on until one of their replies arrives.
+    /// Slow owners. The listing asks a slow owner last, and does not rely on the owner until it replies.
     slow: BTreeSet<NodeId>,
 }
 
 impl Owners {
-    /// The next owner to ask, if fewer requests are in flight than replies are missing.
+    /// The next owner to ask, if the requests in flight are too few to supply the missing replies.
     pub(super) fn next(
         &mut self,
         owners: &[NodeId],

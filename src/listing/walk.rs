@@ -32,11 +32,11 @@ pub struct Listing {
     /// Whether an owner of the current range refused a request as overloaded.
     busy: bool,
     began: Moment,
-    /// The time after which no range is begun.
+    /// The time after which this page starts to read no further key range.
     page_end: Moment,
     /// The time after which the client no longer waits.
     deadline: Moment,
-    /// Whether a range was read.
+    /// Whether this page has read at least one key range.
     has_progress: bool,
     listed: Listed,
     done: bool,
@@ -63,7 +63,7 @@ pub enum NotListed {
 }
 
 impl Listing {
-    /// Continues where the last page ended. `wait` is the client's timeout.
+    /// Starts a page at the position where the previous page ended. `wait` is the client's timeout.
     pub fn begin(
         ring: Arc<Ring>,
         list: &List,
@@ -84,7 +84,7 @@ impl Listing {
             busy: false,
             began: now,
             page_end: now.after(LIST_PAGE_TIME.min(wait / 2)),
-            // Before the client's own deadline, so that the error can say how many owners replied.
+            // Time out before the client does, so that the error can say how many owners replied.
             deadline: now.after(wait - wait / 10),
             has_progress: false,
             listed: Listed {
@@ -99,8 +99,8 @@ impl Listing {
     pub fn step(&mut self, now: Moment) -> ListingStep {
         while !self.done {
             let missing = self.r().saturating_sub(self.answers.len());
-            // A page with progress ends at its time limit; the next page has its full time for this
-            // range.
+            // A page that has already read a range ends at the page's time limit. The next page reads the current range
+            // again, with a full timeout.
             let deadline = if self.has_progress {
                 self.page_end
             } else {
@@ -127,7 +127,7 @@ impl Listing {
         ListingStep::Done(self.listed.clone())
     }
 
-    /// Records the outcome of a request to an owner. It may be late, for an earlier range.
+    /// Records the outcome of a request to an owner. The outcome may be late, and belong to an earlier range.
     pub fn answered(
         &mut self,
         owner: NodeId,
@@ -142,12 +142,12 @@ impl Listing {
         }
         self.owners.ended(owner);
         self.busy |= answer == Err(NotListed::Busy);
-        // A reply without progress would cause the same request to repeat forever.
+        // A reply that does not advance the cursor would cause the same request to repeat forever.
         let view = self.ring.layout().view();
         let makes_progress = |answer: &ReplicaListed| {
             answer.through.is_empty() || answer.through > self.cursor.after
         };
-        // A former owner may lack keys that were written since.
+        // A former owner may lack keys that were written after the layout change.
         let answer = answer
             .ok()
             .filter(|answer| view.counts_for_reads(answer.view));
@@ -177,7 +177,7 @@ impl Listing {
         self.limit - self.listed.keys.len()
     }
 
-    /// The error if not even one range could be read.
+    /// The error for a page that could not read a single range.
     fn failure(&self, now: Moment) -> RequestError {
         if self.busy {
             let retry_after_ms = RETRY_AFTER_MS;
@@ -191,13 +191,13 @@ impl Listing {
         }
     }
 
-    /// Leaves the current range to the next page.
+    /// Ends the page, so that the next page reads the current range.
     fn end_here(&mut self) {
         self.listed.next = self.cursor.encode();
         self.done = true;
     }
 
-    /// Merges the replies of r owners, or of all that could reply.
+    /// Merges the replies of r owners, or of all owners that could reply.
     fn join(&mut self, now: Moment) {
         let few = self.answers.len() < self.r();
         let (partition, incomplete) = (self.cursor.partition, &mut self.listed.incomplete);
@@ -215,8 +215,8 @@ impl Listing {
         (self.busy, self.has_progress) = (false, true);
         let partitions = 1_u32 << self.ring.layout().partition_bits();
         let more = self.cursor.advance(through) && u32::from(self.cursor.partition) < partitions;
-        // The time limit applies even if few keys are found, as when a far larger bucket shares the slice: a page that
-        // timed out would be repeated from its beginning. One range is always read, so that each page makes progress.
+        // Stop at the time limit even if few keys were found, as when a far larger bucket shares the slice: a page that
+        // timed out would start over. Each page reads at least one range, so that the listing makes progress.
         let enough = self.wanted() == 0 || now >= self.page_end;
         if more && enough {
             self.listed.next = self.cursor.encode();
@@ -231,8 +231,8 @@ fn placement(ring: &Ring, bucket: &Bucket, cursor: &Cursor) -> Placement {
     ring.layout().placement(partition, bucket.n)
 }
 
-/// The live keys of all replies up to the position where every reply is complete, and that position;
-/// empty for the end of the partition.
+/// Returns the live keys of all replies up to the position that every reply has reached, and that position. An empty
+/// position means the end of the partition.
 fn joined(answers: Vec<ReplicaListed>, wanted: usize) -> (Vec<Bytes>, Bytes) {
     let reaches = answers.iter().map(|answer| &answer.through);
     let through = reaches.filter(|key| !key.is_empty()).min();

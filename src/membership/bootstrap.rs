@@ -1,4 +1,4 @@
-//! Whether a node that starts founds a cluster (decision 73).
+//! Decides whether a starting node founds a new cluster (decision 73).
 //!
 //! The configuration of a sole founder names no other node, however much its cluster has grown. With an empty
 //! directory, the node can't distinguish its first start from a start after the loss of its disk.
@@ -19,11 +19,11 @@ pub enum Bootstrap {
 pub struct StartFacts {
     /// Whether `cluster.members` names this node alone.
     pub is_sole_founder: bool,
-    /// Whether its store state is complete.
+    /// Whether the node's store state says that the store is complete.
     pub is_complete: bool,
-    /// Whether its store state records lost writes.
+    /// Whether the node's store state records lost writes.
     pub has_lost: bool,
-    /// Whether it has saved other members that an operator has admitted.
+    /// Whether the node's saved member list has other members that an operator has admitted.
     pub knows_others: bool,
     pub has_seed: bool,
 }
@@ -31,15 +31,15 @@ pub struct StartFacts {
 /// How a node starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StartAs {
-    /// Its store is complete, or its configuration names the nodes to rebuild from.
+    /// The node's store is complete, or its configuration names the nodes to rebuild from.
     Member,
-    /// It sets its store state to complete before it serves.
+    /// The node founds a cluster, and marks its store complete before it serves clients.
     Founder,
-    /// It records lost writes in its store state, and serves no client before it follows the layout of its cluster.
+    /// The node records lost writes in its store state, and serves no client until it has its cluster's layout.
     Returning,
 }
 
-/// A start that is refused.
+/// Why a node refuses to start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BootstrapError {
     /// The node can't tell whether its cluster exists.
@@ -47,7 +47,7 @@ pub enum BootstrapError {
         "the store is uninitialized, and cluster.members names only this node: start it once with --bootstrap to found a new cluster, or with --seed HOST:PORT of another node if its cluster exists"
     )]
     Undecided,
-    /// Left in a service file, the flag would found a second cluster after the loss of the disk.
+    /// The store belongs to a cluster. Left in a service file, `--bootstrap` would found a second one after disk loss.
     #[error(
         "--bootstrap is refused, since this store belongs to a cluster already: start without it"
     )]
@@ -57,7 +57,7 @@ pub enum BootstrapError {
         "--bootstrap founds a new cluster, and node.seed names a node of an existing one: start with only one of them"
     )]
     Seeded,
-    /// The flag applies only to a sole founder.
+    /// `--bootstrap` applies only to a node that is the sole entry of `cluster.members`.
     #[error("--bootstrap is refused, since cluster.members names other nodes: start without it")]
     NotAlone,
 }

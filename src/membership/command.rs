@@ -14,7 +14,7 @@ pub enum RefusedCommand {
         "{node} was removed, and its id can't be used again: start the node with a new id and an empty disk"
     )]
     Removed { node: NodeId },
-    /// The node can still be decommissioned.
+    /// The node is up, so the node can be decommissioned instead of force-removed.
     #[error(
         "{node} is up, and force-removing it would lose the writes that only it has: decommission it with `cluster leave`, or stop it and wait until it is shown as down"
     )]
@@ -25,9 +25,9 @@ pub enum RefusedCommand {
     )]
     Silent {
         node: NodeId,
-        /// The seconds since the last heartbeat that any node has received from it.
+        /// The seconds since any node last received a heartbeat from the silent node.
         silent_s: u64,
-        /// The seconds until it counts as down.
+        /// The seconds until the silent node counts as down.
         left_s: u64,
     },
     /// A node that is down can't be decommissioned.
@@ -70,7 +70,7 @@ pub fn check_command(
     }
 }
 
-/// Checks whether a member may be force-removed: a node that is up has writes that no other node has.
+/// Checks whether a member may be force-removed. A node that is up may have writes that no other node has.
 pub fn check_force_removal(node: NodeId, presence: Presence) -> Result<(), RefusedCommand> {
     match presence {
         Presence::Up => Err(RefusedCommand::Up { node }),

@@ -3,16 +3,16 @@
 use crate::entropy::Entropy;
 use crate::node::NodeId;
 
-/// A seed is contacted once in this many rounds: often enough for two partitioned halves of a cluster to meet within
-/// seconds, and seldom enough for a seed of hundreds of nodes.
+/// A node contacts a seed once in this many gossip rounds: often enough for two partitioned halves of a cluster to meet
+/// within seconds, and seldom enough not to overload a seed that hundreds of nodes use.
 const ROUNDS_PER_SEED: u64 = 10;
 
-/// A node to exchange lists with.
+/// A node to exchange member lists with.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Contact {
-    /// A member of the list.
+    /// A node in the member list.
     Member(NodeId),
-    /// A configured address of a node, which may not be in the list.
+    /// The configured address of a seed node, which need not be in the member list.
     Seed(String),
 }
 
@@ -21,17 +21,17 @@ pub enum Contact {
 pub struct Candidates<'a> {
     /// Members with a recent heartbeat.
     pub live: Vec<NodeId>,
-    /// All other members.
+    /// Members without a recent heartbeat.
     pub silent: Vec<NodeId>,
-    /// Configured addresses.
+    /// The configured addresses of the seed nodes.
     pub seeds: &'a [String],
 }
 
 impl Candidates<'_> {
-    /// The contacts of one round: a live member, sometimes a silent one too, and sometimes a seed.
+    /// The contacts of one gossip round: a live member, sometimes also a silent member, and sometimes a seed.
     ///
-    /// The whole cluster together contacts each silent member about once a round. A node without live members tries a
-    /// silent member and a seed in every round.
+    /// The whole cluster together contacts each silent member about once a round. A node that knows no live member
+    /// tries a silent member and a seed in every round.
     pub fn choose(&self, entropy: &mut dyn Entropy) -> Vec<Contact> {
         let alone = self.live.is_empty();
         let (live, silent) = (self.live.len() as u64, self.silent.len() as u64);

@@ -1,6 +1,6 @@
 //! The gossip of one node: whom it contacts, what it sends, and what it learns.
 //!
-//! The shell calls [`Gossip::round`] once a round and exchanges digests with each contact.
+//! The node's actor calls [`Gossip::round`] once per round, and exchanges digests with each contact.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,17 +19,17 @@ use crate::node::{IncarnationId, NodeId};
 use crate::store::{DiskPressure, DiskUsage};
 use crate::time::Moment;
 
-/// The phi from which a member counts as silent. In simulated clusters of 50 nodes no live member passed 2.
-/// An error costs nothing, since silent members are contacted, too.
+/// The phi at which a member counts as silent. In simulated clusters of 50 nodes, no live member exceeded phi 2. A
+/// false positive is harmless, since gossip contacts silent members too.
 const PHI_SILENT: f64 = 4.0;
 
 /// The assumed rounds between two heartbeats of a member, until enough intervals are measured.
 const ROUNDS_PER_BEAT: u32 = 2;
 
-/// Rounds without a heartbeat after which a silence is an outage.
+/// After this many gossip rounds without a heartbeat, a member's silence counts as an outage.
 const ROUNDS_PER_OUTAGE: u32 = 10;
 
-/// Rounds without any input after which this node itself has paused: each round is an input.
+/// A gap of this many rounds between two gossip events means that this node was paused, since each round is an event.
 const ROUNDS_PER_PAUSE: u32 = 3;
 
 /// The parameters of a node's gossip.
@@ -38,7 +38,7 @@ pub struct GossipOptions {
     pub node: NodeId,
     pub incarnation: IncarnationId,
     pub profile: Profile,
-    /// Addresses of nodes that know the others.
+    /// The addresses of seed nodes, from which this node learns the other members.
     pub seeds: Vec<String>,
     /// The time between two rounds.
     pub round: Duration,
@@ -56,7 +56,7 @@ pub struct Gossip {
     rounds: u64,
 }
 
-/// A command on a node that is not in the member list.
+/// The error for a command that names a node that is not in the member list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{node} is not a member: start it with the address of a member as its seed")]
 pub struct UnknownMember {
@@ -64,8 +64,8 @@ pub struct UnknownMember {
 }
 
 impl Gossip {
-    /// The gossip of a node that starts. The configured members are active, unless an operator has
-    /// changed that.
+    /// The gossip state of a starting node. The configured members are active, unless an operator has changed their
+    /// state.
     pub fn new(
         options: GossipOptions,
         configured: impl IntoIterator<Item = NodeId>,
@@ -92,7 +92,7 @@ impl Gossip {
         &self.list
     }
 
-    /// The suspicion that a member is down, from zero: infinite until this node receives a heartbeat of it.
+    /// The suspicion (phi, at least zero) that a member is down; infinite until this node receives its heartbeat.
     pub fn phi(&self, node: NodeId, now: Moment) -> f64 {
         if node == self.options.node {
             return 0.0;
@@ -103,7 +103,7 @@ impl Gossip {
         heard.map_or(f64::INFINITY, |heard| heard.phi(awake, expected))
     }
 
-    /// What this node knows of a member that does not reply to it.
+    /// Whether a member that does not reply to this node is down, or only silent.
     pub fn presence(&self, node: NodeId, now: Moment) -> Presence {
         let expected = self.options.round * ROUNDS_PER_BEAT;
         let awake = self.wakefulness.at(now);
@@ -121,13 +121,13 @@ impl Gossip {
     }
 
     /// A member's last published profile, if its addresses override configured ones. Addresses from `cluster.members`
-    /// override only after a heartbeat: the operator may have changed that list since they were saved.
+    /// override only after a heartbeat: the operator may have changed that list since the profile was saved.
     pub fn addressed(&self, node: NodeId) -> Option<&Profile> {
         let profile = &self.list.get(node)?.published.as_ref()?.profile;
         (profile.own_bridge || self.beat(node).is_some()).then_some(profile)
     }
 
-    /// The rounds since the start.
+    /// The number of gossip rounds since the node's start.
     pub fn rounds(&self) -> u64 {
         self.rounds
     }
@@ -137,7 +137,7 @@ impl Gossip {
         self.wakefulness.wake(now);
         self.rounds += 1;
         self.own.count += 1;
-        // A full list may have dropped members.
+        // The member list may have dropped members when it reached its size limit.
         let list = &self.list;
         self.heard.retain(|node, _| list.get(*node).is_some());
         let others = self
@@ -155,7 +155,7 @@ impl Gossip {
         candidates.choose(entropy)
     }
 
-    /// The versions of everything that this node knows.
+    /// The gossip digest: the versions of all entries in this node's member list.
     pub fn digest(&self) -> Vec<MemberVersions> {
         let versions = self.list.iter().map(|member| MemberVersions {
             node: member.node,
@@ -214,7 +214,7 @@ impl Gossip {
         self.list.merge(member);
     }
 
-    /// Publishes this node's progress in layout changes, if it has changed.
+    /// Publishes this node's progress in layout changes, if the progress has changed.
     pub fn report(&mut self, progress: Progress) {
         let profile = self.options.profile.clone();
         if profile.progress != progress {
@@ -225,7 +225,7 @@ impl Gossip {
         }
     }
 
-    /// Publishes the disk of this node if it has passed a watermark.
+    /// Publishes this node's disk usage if the usage has crossed a watermark.
     pub fn report_disk(&mut self, disk: Option<DiskUsage>) {
         let low_disk = DiskUsage::reaches(disk, DiskPressure::Low);
         let pressure = |disk: Option<DiskUsage>| disk.map(|disk| disk.pressure());
@@ -257,7 +257,7 @@ impl Gossip {
         }
     }
 
-    /// Takes a newer generation than an earlier run of this node, and publishes its profile again.
+    /// Moves to a generation newer than that of an earlier run of this node, and publishes the node's profile again.
     fn outlive(&mut self, other: Option<Life>) {
         let life = other.map_or(self.own.life, |other| self.own.life.after(other));
         if life != self.own.life {

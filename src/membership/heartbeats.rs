@@ -1,8 +1,8 @@
 //! Heartbeats of a member, and the suspicion that it is down.
 //!
-//! The suspicion is the phi of Hayashibara et al.: "The φ Accrual Failure Detector" (SRDS 2004): at phi 1
-//! one in ten such silences is an error, at phi 2 one in a hundred. Gossip delivers heartbeats by chance,
-//! so that the time between two of them has an exponential distribution and not their normal one.
+//! The suspicion is the phi of Hayashibara et al.: "The φ Accrual Failure Detector" (SRDS 2004). At phi 1 the suspicion
+//! is wrong one time in ten, at phi 2 one time in a hundred. Gossip delivers heartbeats at random times, so the
+//! intervals are modelled by an exponential distribution instead of the paper's normal distribution.
 
 use std::collections::VecDeque;
 use std::f64::consts::LOG10_E;
@@ -14,12 +14,12 @@ use super::member::Life;
 use super::presence::Silence;
 use crate::limits::BEAT_INTERVALS_MAX;
 
-/// A heartbeat. Nodes pass on the newest one of every member.
+/// A heartbeat. Nodes gossip the newest heartbeat of every member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Beat {
-    /// The run of the member's process. A new run counts from zero.
+    /// The run of the member's process. Each new run counts its heartbeats from zero.
     pub life: Life,
-    /// The number of gossip rounds in that run.
+    /// The number of gossip rounds in this run of the member's process.
     pub count: u64,
 }
 
@@ -27,15 +27,15 @@ pub struct Beat {
 #[derive(Clone, Debug)]
 pub struct Heartbeats {
     newest: Beat,
-    /// `None` while only the first beat is known: the member may be down, and a peer may merely have remembered that
-    /// beat.
+    /// The time of the last heartbeat. `None` while only one heartbeat is known: a peer may merely have remembered that
+    /// heartbeat of a member that is down.
     heard: Option<Duration>,
     intervals: VecDeque<Duration>,
     known: Duration,
 }
 
 impl Heartbeats {
-    /// The heartbeats of a member of which one is known.
+    /// Starts tracking a member from its first known heartbeat.
     pub fn new(first: Beat) -> Self {
         Self {
             newest: first,
@@ -49,8 +49,8 @@ impl Heartbeats {
         self.newest
     }
 
-    /// Records a heartbeat. A silence longer than `outage` is not sampled as an interval: it would hide the next
-    /// outage.
+    /// Records a heartbeat. A silence longer than `outage` is not sampled as an interval: such a sample would hide the
+    /// next outage.
     pub fn hear(&mut self, beat: Beat, awake: Duration, outage: Duration) {
         if beat <= self.newest {
             return;
@@ -69,7 +69,7 @@ impl Heartbeats {
         }
     }
 
-    /// The suspicion that the member is down. `expected` is the assumed interval while few are measured.
+    /// The suspicion that the member is down. `expected` is the assumed heartbeat interval until enough are measured.
     pub fn phi(&self, awake: Duration, expected: Duration) -> f64 {
         let Some(heard) = self.heard else {
             return f64::INFINITY;
@@ -77,8 +77,8 @@ impl Heartbeats {
         LOG10_E * awake.saturating_sub(heard).as_secs_f64() / self.mean(expected)
     }
 
-    /// The silence since the last heartbeat, and the time left until the suspicion reaches `phi`. `None` if the member
-    /// was never heard, or the suspicion is past `phi`.
+    /// The silence since the last heartbeat, and the time left until the suspicion reaches `phi`. `None` if no new
+    /// heartbeat has arrived yet, or the suspicion is past `phi`.
     pub fn silence_until(&self, phi: f64, awake: Duration, expected: Duration) -> Option<Silence> {
         let lasts = awake.saturating_sub(self.heard?);
         let most = Duration::from_secs_f64(phi * self.mean(expected) / LOG10_E);

@@ -6,13 +6,13 @@ use super::list::MemberList;
 use super::member::Profile;
 use crate::node::NodeId;
 
-/// The members that each seed has named last, with their addresses for nodes.
+/// The members that each seed has last reported, with their bridge addresses.
 pub type NamedBySeeds = BTreeMap<String, Vec<(NodeId, String)>>;
 
 /// The peers that a node keeps links to: the owners of data, whatever their state, and all members that were not
-/// removed. Each has one address or more, the likeliest first.
+/// removed. Each peer has one or more addresses, the likeliest first.
 ///
-/// `owners` have the addresses of the layout, and `configured` those of the founding members.
+/// `owners` has the addresses from the layout, and `configured` has the addresses of the founding members.
 pub fn linked_peers<'a>(
     own: NodeId,
     members: &'a MemberList,
@@ -41,8 +41,8 @@ pub fn linked_peers<'a>(
     peers
 }
 
-/// A configured address replaces those that the cluster has stored, unless the member says otherwise: behind address
-/// translation each node may need its own, and a copy of a cluster must not reach the original.
+/// A peer's configured address overrides the addresses stored by the cluster, unless the peer's profile overrides it.
+/// Behind NAT each node may need another address for a peer, and a cloned cluster must not reach the original.
 fn addresses<'a>(
     profile: Option<&'a Profile>,
     named: impl Iterator<Item = &'a str>,

@@ -13,14 +13,14 @@ use crate::limits::MEMBERS_MAX;
 use crate::message::{DecodeError, Kind, decode, encode};
 use crate::node::NodeId;
 
-/// Every member that a node knows, the removed ones included.
+/// Every member that a node knows, including removed members.
 ///
-/// It holds at most [`MEMBERS_MAX`] entries, those with the lowest ids. Merges stay commutative and
-/// associative at that limit, since every node drops the same entries.
+/// The list holds at most [`MEMBERS_MAX`] entries, and keeps the lowest ids. Merges stay commutative and associative at
+/// that limit, since every node drops the same entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberList {
     members: BTreeMap<NodeId, Member>,
-    /// The members that the layout has force-removed. They are not gossiped: two halves of a cluster may have
+    /// The members that the layout has force-removed. This set is not gossiped: two halves of a cluster may have
     /// force-removed each other, and a node that knows both must not tell either half that it is removed.
     force_removed: BTreeSet<NodeId>,
 }
@@ -29,15 +29,15 @@ pub struct MemberList {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberVersions {
     pub node: NodeId,
-    /// The newest command of an operator, which is as short as a version.
+    /// The newest operator command on the member. The whole command is sent, since it is as short as a version.
     pub command: StateCommand,
-    /// The version of its newest profile.
+    /// The version of the member's newest profile.
     pub profile: Option<ProfileVersion>,
     pub beat: Option<Beat>,
 }
 
 impl MemberList {
-    /// Its key among the metadata of a node.
+    /// The key of the member list in the column family of node metadata.
     pub const KEY: &'static [u8] = b"members";
 
     pub fn to_bytes(&self) -> Bytes {
@@ -58,14 +58,14 @@ impl MemberList {
         self.members.values()
     }
 
-    /// The members that have data, or get some with the next layout.
+    /// The members that own data, or will own data in the next layout.
     pub fn active(&self) -> impl Iterator<Item = &Member> {
         let active = |member: &&Member| member.command.state == MemberState::Active;
         let members = self.iter().filter(active);
         members.filter(|member| !self.is_lost(member.node))
     }
 
-    /// Whether a node was force-removed: it never returns, nor do the writes that only it has.
+    /// Whether a node was force-removed. Such a node never returns, and writes that only that node had are lost.
     pub fn is_lost(&self, node: NodeId) -> bool {
         let removed = |member: &Member| member.command.state == MemberState::Removed;
         self.force_removed.contains(&node) || self.get(node).is_some_and(removed)
@@ -93,8 +93,8 @@ impl MemberList {
         news && self.members.contains_key(&node)
     }
 
-    /// Entries that are newer than in `digest` (sorted by id), up to `budget` bytes. They start at a random position,
-    /// so that no entry starves. An entry over the budget is sent alone, and delays no others.
+    /// The entries that are newer than in `digest` (sorted by id), up to `budget` bytes. The selection starts at a
+    /// random position, so that no entry starves. An entry over the budget is sent alone, and delays no other entry.
     pub fn newer_than(&self, digest: &[MemberVersions], budget: usize, random: u64) -> Vec<Member> {
         let is_newer = |own: &&Member| {
             let known = digest.binary_search_by_key(&own.node, |known| known.node);
@@ -114,13 +114,13 @@ impl MemberList {
 }
 
 impl MemberVersions {
-    /// Whether these are the versions of an entry.
+    /// Whether these versions equal the versions of `member`.
     pub fn are_of(&self, member: &Member) -> bool {
         let profile = member.published.as_ref().map(|published| published.version);
         (self.node, &self.command, self.profile) == (member.node, &member.command, profile)
     }
 
-    /// Whether a member has something newer than these versions.
+    /// Whether `member` has a newer command or profile than these versions.
     fn lacks(&self, member: &Member) -> bool {
         let profile = member.published.as_ref().map(|published| published.version);
         member.command > self.command || profile > self.profile

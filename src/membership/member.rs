@@ -1,7 +1,7 @@
 //! One member, as two registers: the node itself writes its profile, operators write its state.
 //!
-//! Each register keeps its greatest value, so that merges commute, associate, and change nothing when
-//! they are repeated.
+//! Each of the two registers keeps its greatest value, so merges of member entries are commutative, associative and
+//! idempotent.
 
 use std::cmp::Ordering;
 
@@ -23,7 +23,7 @@ pub struct Member {
 }
 
 impl Member {
-    /// A member in this state without any command.
+    /// A member in this state that no operator command has changed yet.
     pub fn new(node: NodeId, state: MemberState) -> Self {
         let command = StateCommand::new(0, state);
         Self {
@@ -33,7 +33,7 @@ impl Member {
         }
     }
 
-    /// Keeps the newer value of each register. Returns whether one has changed.
+    /// Keeps the newer value of each register. Returns whether either register has changed.
     pub fn merge(&mut self, other: Self) -> bool {
         let newer = other.command > self.command || other.published > self.published;
         if other.command > self.command {
@@ -43,7 +43,7 @@ impl Member {
         newer
     }
 
-    /// An upper estimate of its encoded length.
+    /// An upper bound on the encoded length of the entry.
     pub fn encoded_len(&self) -> usize {
         let profile = self.published.as_ref().map(|published| &published.profile);
         let texts = profile.map(|own| own.client.len() + own.bridge.len() + own.zone.len());
@@ -51,20 +51,20 @@ impl Member {
         NUMBERS_LEN + texts.unwrap_or(0) + decided.unwrap_or(0)
     }
 
-    /// Its share of the data, relative to the other members.
+    /// The member's share of the data, relative to the other members.
     pub fn capacity(&self) -> u32 {
         let published = self.published.as_ref().map(|own| own.profile.capacity);
         self.command.settings.capacity.or(published).unwrap_or(1)
     }
 
-    /// Its failure domain; empty if there is only one zone.
+    /// The member's failure domain; empty if there is only one zone.
     pub fn zone(&self) -> &str {
         let published = self.published.as_ref().map(|own| &own.profile.zone);
         let zone = self.command.settings.zone.as_ref().or(published);
         zone.map_or("", String::as_str)
     }
 
-    /// The same member with the next command, which decides nothing new yet, and no profile.
+    /// A copy of the entry without the profile, and with the next command number. State and settings stay the same.
     #[must_use]
     pub fn next_command(&self) -> Self {
         let mut command = self.command.clone();
@@ -76,7 +76,7 @@ impl Member {
         }
     }
 
-    /// The same member with another state. It keeps `replaces` only if it stays active.
+    /// The same member with another state. `replaces` is kept only if the member stays active.
     #[must_use]
     pub fn next_state(&self, state: MemberState) -> Self {
         let mut next = self.next_command();
@@ -88,15 +88,15 @@ impl Member {
     }
 }
 
-/// The longest encoding of a member without its texts: its numbers of up to nine bytes, and the frames of arrays and
-/// texts.
+/// The most bytes of an encoded member, not counting the contents of strings: numbers of up to nine bytes each, and the
+/// headers of arrays and strings.
 const NUMBERS_LEN: usize = 180;
 
-/// An operator's latest command on a member. Of two concurrent commands, the later state wins. Removal wins over every
-/// other command: the member's writes may be abandoned already.
+/// An operator's latest command on a member. Of two concurrent commands, the command with the later [`MemberState`]
+/// wins. Removal wins over every other command: the member's writes may be abandoned already.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StateCommand {
-    /// The number of commands on this member, this one included.
+    /// The number of commands on this member, including this command.
     pub number: u64,
     pub state: MemberState,
     pub settings: MemberSettings,
@@ -109,7 +109,7 @@ pub struct MemberSettings {
     pub capacity: Option<u32>,
     /// Overrides the published zone.
     pub zone: Option<String>,
-    /// The member whose partitions it takes over when it joins.
+    /// The member whose partitions this member takes over when it joins.
     pub replaces: Option<NodeId>,
 }
 
@@ -151,46 +151,46 @@ pub struct PublishedProfile {
 /// The facts that a node publishes of itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Profile {
-    /// Its address for clients.
+    /// The node's address for clients.
     pub client: String,
-    /// Its address for nodes.
+    /// The node's address for other nodes.
     pub bridge: String,
-    /// Whether `bridge` comes from `node.bridge`, and `cluster.members` has no address or an older one. It then
-    /// overrides the address that other nodes have configured.
+    /// Whether `bridge` comes from `node.bridge`, while `cluster.members` has no address or an older address for the
+    /// node. If true, `bridge` overrides the address that other nodes have configured.
     pub own_bridge: bool,
-    /// Its failure domain, such as a rack; empty if there is only one zone.
+    /// The node's failure domain, such as a rack; empty if there is only one zone.
     pub zone: String,
-    /// Its share of the data, relative to the other members.
+    /// The node's share of the data, relative to the other members.
     pub capacity: u32,
-    /// Its progress in layout changes.
+    /// The node's progress in layout changes.
     pub progress: Progress,
-    /// Its disk usage when it last passed a watermark; `None` above the highest.
+    /// The node's disk usage when it last crossed a watermark; `None` while free space is above all watermarks.
     pub low_disk: Option<DiskUsage>,
 }
 
 /// The version of a profile.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ProfileVersion {
-    /// The run of the process that published it.
+    /// The run of the process that published the profile.
     pub life: Life,
-    /// The number of earlier profiles in that run.
+    /// The number of profiles that the same run has published before.
     pub change: u32,
 }
 
-/// One run of a node's process, in the order of its runs.
+/// One run of a node's process. Later runs compare greater than earlier runs.
 ///
-/// A random id has no order, and a wall clock jumps. So a node starts with generation 1 and takes the
-/// next one as soon as a peer shows it an earlier run. Two live processes with one id would overtake each
-/// other for ever; peers refuse the second (`admission/duplicate_node.rs`).
+/// Runs are ordered by generation, since a random id has no order and a wall clock can jump. A node starts with
+/// generation 1, and advances its generation when a peer reports an earlier run. Two live processes with one node id
+/// would overtake each other for ever, so peers refuse the second process (`admission/duplicate_node.rs`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Life {
-    /// Greater than that of every earlier run that a peer remembers.
+    /// A number that is greater than the generation of every earlier run that a peer remembers.
     pub generation: u64,
     pub incarnation: IncarnationId,
 }
 
 impl Life {
-    /// The first life that a process claims.
+    /// The life with which a process starts, at generation 1.
     pub fn first(incarnation: IncarnationId) -> Self {
         Self {
             generation: 1,
@@ -198,7 +198,7 @@ impl Life {
         }
     }
 
-    /// The life of this process after it has seen another life of its node: unchanged if `other` is older.
+    /// The life of this process after it learns of another run of the same node; unchanged if `other` is older.
     #[must_use]
     pub fn after(self, other: Self) -> Self {
         if other.incarnation == self.incarnation || other < self {

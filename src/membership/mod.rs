@@ -6,10 +6,10 @@
 //!         ────────── newer entries ────────► merge
 //! ```
 //!
-//! Every node has the whole list, and the lists converge whatever is lost or repeated: [`MemberList`] is
-//! a CRDT. A node publishes its own addresses, zone and capacity. Only operators change the state of a
-//! member: a silent one stays a member. Nodes never exchange suspicions, so that an outage causes no
-//! traffic; each judges its peers by the heartbeats that it hears.
+//! Every node has the whole member list, and the lists converge even if messages are lost or repeated: [`MemberList`]
+//! is a CRDT. A node publishes its own addresses, zone and capacity. Only operators change the state of a member, so a
+//! silent member stays a member. Nodes never exchange suspicions, so an outage causes no traffic: each node judges its
+//! peers by the heartbeats that it receives.
 
 mod bootstrap;
 mod command;

@@ -1,4 +1,4 @@
-//! The addresses that a link tries in turn.
+//! The addresses of a peer, which the link to that peer tries one after another.
 
 /// The known addresses of a peer, and the one that its link uses.
 #[derive(Clone, Debug)]
@@ -8,19 +8,19 @@ pub struct PeerAddresses {
 }
 
 impl PeerAddresses {
-    /// Begins with the first of these.
+    /// Starts with the first address in `known`.
     pub fn new(known: &[&str]) -> Self {
         let known = known.iter().copied().map(str::to_owned).collect();
         Self { known, at: 0 }
     }
 
-    /// The address of the connection, or of the next attempt.
+    /// The address of the current connection, or of the next connection attempt.
     pub fn current(&self) -> &str {
         self.known.get(self.at).map_or("", String::as_str)
     }
 
-    /// Replaces the known addresses. Returns whether the link has to go to another one: a link that is up keeps its
-    /// address while that is known, and one that is down tries a new one first.
+    /// Replaces the known addresses. Returns whether the link has to switch addresses. A link that is up keeps its
+    /// address if the address is still known; a link that is down tries a new address first.
     pub fn replace(&mut self, known: &[&str], is_up: bool) -> bool {
         if self
             .known
@@ -40,15 +40,15 @@ impl PeerAddresses {
         Some(self.at) != kept
     }
 
-    /// Notes that the peer has replied at an address. Returns false if that is not known any more.
+    /// Notes that the peer has replied at an address. Returns false if the address is no longer a known address.
     pub fn reached(&mut self, address: &str) -> bool {
         let at = self.position(address);
         self.at = at.unwrap_or(self.at);
         at.is_some()
     }
 
-    /// Notes that the peer was not reached at an address. Returns whether another one is left to try before the link
-    /// backs off.
+    /// Notes that the peer was not reached at an address. Returns whether another address is left to try before the
+    /// link backs off.
     pub fn failed(&mut self, address: &str) -> bool {
         if self.current() != address {
             return false;

@@ -2,25 +2,25 @@
 
 use std::time::Duration;
 
-/// The suspicion from which a member counts as down: one false positive in 100 million such silences.
+/// The suspicion (phi) at which a member counts as down: the verdict is wrong one time in 100 million.
 pub const PHI_DOWN: f64 = 8.0;
 
-/// What a node knows of a member.
+/// Whether a member is up, silent or down, as one node sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Presence {
-    /// It replies.
+    /// The member replies to this node.
     Up,
-    /// It does not reply to this node, but has a recent heartbeat: it may be slow or partitioned.
+    /// The member does not reply to this node, but has a recent heartbeat, so it may be slow or partitioned.
     Silent(Silence),
-    /// Its suspicion has reached [`PHI_DOWN`].
+    /// The suspicion that the member is down has reached [`PHI_DOWN`].
     Down,
 }
 
-/// A silence that may still end.
+/// The silence of a member that does not count as down yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Silence {
     /// The time since the member's last heartbeat.
     pub lasts: Duration,
-    /// The time until it counts as down.
+    /// The time until the member counts as down.
     pub left: Duration,
 }

@@ -1,23 +1,23 @@
-//! The time in which this node was awake.
+//! Measures how long this node has been running, not counting pauses of its process.
 //!
 //! After a local pause, such as a suspended machine, a node has received no heartbeats for a long time although its
-//! peers are up. So their silence is measured in time in which this node was awake.
+//! peers are up. The silence of a peer is therefore measured only while this node is running.
 
 use std::time::Duration;
 
 use crate::time::Moment;
 
-/// A clock that stands still while this node does.
+/// A clock that does not advance while this node's process is paused.
 #[derive(Clone, Debug)]
 pub struct Wakefulness {
-    /// The longest time between two inputs of a node that is awake.
+    /// The longest gap between two gossip events that does not count as a pause of this node.
     pause_min: Duration,
     input: Moment,
     awake: Duration,
 }
 
 impl Wakefulness {
-    /// A clock at zero. A longer time than `pause_min` without an input counts as a pause.
+    /// A clock that starts at zero. A gap longer than `pause_min` between two gossip events counts as a pause.
     pub fn new(pause_min: Duration, now: Moment) -> Self {
         Self {
             pause_min,
@@ -26,13 +26,13 @@ impl Wakefulness {
         }
     }
 
-    /// Records an input.
+    /// Records a gossip event, which shows that this node is running.
     pub fn wake(&mut self, now: Moment) {
         self.awake = self.at(now);
         self.input = now;
     }
 
-    /// The time awake until now.
+    /// The time for which this node has been running until `now`, not counting pauses.
     pub fn at(&self, now: Moment) -> Duration {
         self.awake + now.since(self.input).min(self.pause_min)
     }

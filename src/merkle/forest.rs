@@ -12,7 +12,7 @@ use crate::store::{Batch, Family, SliceId, StoredKey};
 use crate::util::UnorderedMap;
 use crate::version::Digest;
 
-/// Bytes of a leaf with its key.
+/// The stored size of a leaf and its key, in bytes.
 const ENTRY_LEN: usize = 26;
 
 /// The record that a write replaces.
@@ -22,7 +22,7 @@ pub enum Replaced {
     Nothing,
     /// A record with this digest.
     Record(Digest),
-    /// An unreadable record: the sum of its leaf is unknown from now on.
+    /// An unreadable record. Replacing such a record makes the sum of its leaf unknown.
     Unreadable,
 }
 
@@ -31,7 +31,7 @@ pub enum Replaced {
 pub struct Forest {
     partition_bits: u8,
     trees: UnorderedMap<SliceId, SliceTree>,
-    /// The first partition whose leaves could not be read at the start.
+    /// The first partition whose leaves could not be read when the shard started.
     unreadable: Option<PartitionId>,
     /// Leaves that have changed since the last batch.
     changed: Vec<LeafKey>,
@@ -74,7 +74,7 @@ impl Forest {
         self.changed.sort_unstable();
         self.changed.dedup();
         batch.reserve(self.changed.len());
-        // One allocation for all of them.
+        // One allocation for all changed leaves.
         let mut bytes = BytesMut::with_capacity(self.changed.len() * ENTRY_LEN);
         for key in &self.changed {
             key.write(&mut bytes);
@@ -96,7 +96,7 @@ impl Forest {
         self.unreadable = Some(partition);
     }
 
-    /// Takes a stored leaf.
+    /// Adds a leaf that was read from the store.
     pub(super) fn load(&mut self, key: LeafKey, sum: Option<Sum>) {
         let tree = self.trees.entry(key.slice).or_default();
         tree.set(key.leaf, sum);

@@ -1,4 +1,4 @@
-//! A leaf on disk.
+//! The stored form of a Merkle leaf.
 //!
 //! ```text
 //!   key     partition u16 | n u8 | 1 u8 | leaf u16      big-endian
@@ -11,7 +11,7 @@ use super::node::LEAVES;
 use crate::key::PartitionId;
 use crate::store::SliceId;
 
-/// Marks the leaves among the entries of a slice.
+/// The key byte that distinguishes leaves from the other entries of a slice.
 const TAG: u8 = 1;
 
 const LEN: usize = 6;
@@ -38,7 +38,7 @@ impl LeafKey {
         bytes.put_u16(self.leaf);
     }
 
-    /// Reads a stored form; `None` for any other key of the family.
+    /// Decodes a stored leaf key; `None` for any other key of the column family.
     pub fn parse(bytes: &[u8]) -> Option<Self> {
         let [high, low, n, TAG, leaf @ ..] = bytes else {
             return None;
@@ -49,7 +49,7 @@ impl LeafKey {
         (leaf < LEAVES).then_some(Self { slice, leaf })
     }
 
-    /// A key after all entries of the family.
+    /// A key that sorts after all entries of the column family.
     pub(super) fn end() -> Bytes {
         Bytes::from_static(&[u8::MAX; LEN + 1])
     }

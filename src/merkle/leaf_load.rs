@@ -1,4 +1,4 @@
-//! Loads a shard's leaves at its start.
+//! Loads a shard's Merkle leaves when the shard starts.
 
 use bytes::Bytes;
 
@@ -8,7 +8,7 @@ use crate::limits::LEAF_LOAD_BYTES_MAX;
 use crate::node::ShardId;
 use crate::store::{Family, Range, RangeRead, StoreError, successor};
 
-/// Reads the leaves of all shards and keeps this shard's: one range read costs the store less than one for each
+/// Reads the leaves of all shards, and keeps only this shard's leaves. One range read is cheaper than one read per
 /// partition, since the store's newest leaves are not sorted.
 #[derive(Debug)]
 pub struct LeafLoad {
@@ -20,7 +20,7 @@ pub struct LeafLoad {
 }
 
 impl LeafLoad {
-    /// Loads for one of `shards` shards, on a ring of `2^partition_bits` partitions.
+    /// Starts to load the leaves of one of `shards` shards, on a ring of `2^partition_bits` partitions.
     pub fn new(partition_bits: u8, shard: ShardId, shards: u16) -> Self {
         Self {
             forest: Forest::new(partition_bits),
@@ -41,7 +41,7 @@ impl LeafLoad {
         }
     }
 
-    /// Takes a range. Returns the trees after the last range. The sums of unreadable leaves are unknown.
+    /// Adds the leaves of one range read. Returns the trees after the last range. Unreadable leaves get unknown sums.
     pub fn loaded(&mut self, read: Result<RangeRead, StoreError>) -> Option<Forest> {
         let Ok(read) = read else {
             let next =

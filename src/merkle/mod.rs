@@ -1,4 +1,4 @@
-//! Merkle trees: they find the records in which two owners differ (the Dynamo paper, 4.7; REPLICATION.md, section 6).
+//! Merkle trees, which find the records in which two owners differ (the Dynamo paper, 4.7; REPLICATION.md, section 6).
 //!
 //! ```text
 //!   level 0   root    the whole slice, a range of key hashes
@@ -7,9 +7,9 @@
 //!         5   leaf    a 1024th of it: the sum of the fingerprints of its records
 //! ```
 //!
-//! Equal sums mean equal records. A sum changes by one subtraction and one addition, so each write updates its leaf, in
-//! the same batch as the record. Only a store that has lost synced writes builds its trees from the records. Only
-//! leaves are stored; the sums of inner nodes are added up when a peer asks for them.
+//! Equal sums mean equal records. A write changes its leaf's sum by one subtraction and one addition, in the same batch
+//! as the record. Only a store that has lost synced writes builds its trees from the records. Only leaves are stored;
+//! the sums of inner nodes are added up when a peer asks for them.
 
 mod forest;
 mod leaf_key;

@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 use crate::key::KeyHash;
 use crate::store::{SliceId, StoredKey};
 
-/// Bits of a key hash that one level decides. With 2, two trees that differ in one record exchange 160 bytes
-/// of sums; with 5 it would be 512, in two round trips in place of five.
+/// The bits of a key hash that select a child at each level. With 2 bits, two trees that differ in one record exchange
+/// 160 bytes of sums in five round trips; with 5 bits they would exchange 512 bytes in two round trips.
 const BITS_PER_LEVEL: u8 = 2;
 
 /// The level of the leaves.
@@ -92,7 +92,7 @@ impl TreeNode {
         first..first + width
     }
 
-    /// The range of its stored keys, with `2^partition_bits` partitions.
+    /// The range of stored keys below this tree node, on a ring of `2^partition_bits` partitions.
     pub fn range(self, partition_bits: u8) -> (Bytes, Bytes) {
         let first = |index: u32| {
             let bits = u32::from(BITS_PER_LEVEL * self.level);
@@ -110,7 +110,7 @@ impl TreeNode {
         (first(self.index.into()), until)
     }
 
-    /// Whether all its keys come before the keys of another tree node.
+    /// Whether all keys of this tree node sort before the keys of `other`.
     pub(crate) fn is_before(self, other: Self) -> bool {
         (self.slice, self.leaves().end) <= (other.slice, other.leaves().start)
     }

@@ -1,4 +1,4 @@
-//! Rebuilds the leaves from the records, for a store whose families have lost different writes.
+//! Rebuilds the Merkle leaves from the records, for a store whose column families have lost different writes.
 
 use std::collections::BTreeSet;
 
@@ -24,8 +24,8 @@ pub struct Recount {
 }
 
 impl Recount {
-    /// Removes the stored leaves up to the first damage: a replica loads no leaf after that point.
-    /// Fails with any other error of the store.
+    /// Removes the stored leaves up to the first damaged entry, since a replica loads no leaf after that entry. Fails
+    /// on any store error other than damage.
     pub fn new(
         partition_bits: u8,
         leaves: impl Iterator<Item = Entry>,
@@ -42,8 +42,8 @@ impl Recount {
         })
     }
 
-    /// Takes all keys and records of a partition. If they are damaged, the sums of its known slices become unknown.
-    /// Fails with any other error of the store.
+    /// Adds all records of a partition. If the partition is damaged, the sums of its known slices become unknown. Fails
+    /// on any store error other than damage.
     pub fn add(
         &mut self,
         partition: PartitionId,
@@ -67,8 +67,8 @@ impl Recount {
         Ok(())
     }
 
-    /// The batch for a store that has lost writes: it replaces all leaves, removes the clocks with these keys, and sets
-    /// the store state to rebuilding. The saved store state may itself be lost or outdated.
+    /// The batch that resets a store after lost writes. The batch replaces all leaves, removes the clocks with these
+    /// keys, and sets the store state to rebuilding, since the saved store state may be lost or outdated.
     pub fn after_lost_writes(
         self,
         clocks: impl Iterator<Item = Bytes>,

@@ -28,17 +28,17 @@ pub struct LeafSum(pub u64);
 /// The bytes of a stored sum.
 const LEN: usize = 20;
 
-/// The sum of the fingerprints of some records (modulo 2^128), and their number.
+/// The sum of the fingerprints of some records (modulo 2^128), and the number of these records.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Sum {
-    // Two halves, since a `u128` would pad the struct to 32 bytes, and a node holds 260 000 sums.
+    // The sum is kept in two halves: a `u128` would pad the struct to 32 bytes, and a node holds 260 000 sums.
     high: u64,
     low: u64,
     pub records: u32,
 }
 
 impl Sum {
-    /// The short sum of no records.
+    /// The short form of the sum of an empty set of records.
     pub const EMPTY: u64 = 0;
 
     pub fn add(&mut self, fingerprint: Fingerprint) {
@@ -59,11 +59,11 @@ impl Sum {
 
     /// The short form of the sum, which peers exchange.
     pub fn short(self) -> u64 {
-        // Both halves, so that each bit of the fingerprints counts.
+        // Mix both halves, so that every bit of the fingerprints affects the short sum.
         self.high ^ self.low.rotate_left(32)
     }
 
-    /// The stored form: the sum and the number, big-endian.
+    /// The stored form: the sum and the number of records, big-endian.
     pub fn to_bytes(self) -> [u8; LEN] {
         let mut bytes = [0; LEN];
         bytes[..8].copy_from_slice(&self.high.to_be_bytes());

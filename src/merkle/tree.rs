@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use super::node::{LEAVES, TreeNode};
 use super::{Fingerprint, Sum};
 
-/// The sums of the leaves. The sums of inner nodes are added up when they are read: that takes a microsecond, and
-/// otherwise each write would have to update five of them.
+/// The sums of a slice's leaves. The sum of an inner node is computed on demand, which takes a microsecond; stored
+/// inner sums would cost each write five more updates.
 #[derive(Clone, Debug)]
 pub(super) struct SliceTree {
     leaves: Vec<Sum>,

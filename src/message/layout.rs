@@ -29,18 +29,18 @@ pub struct LayoutPropose {
 pub struct LayoutRemove {
     pub node: NodeId,
     pub removal: Removal,
-    /// The cluster time when it was sent: a command that arrives after its deadline is refused.
+    /// The cluster time when the command was sent. A command that arrives after its deadline is refused.
     pub sent: WallTime,
 }
 
 /// How a lost member is force-removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Removal {
-    /// Only if other members have copies of all its keys.
+    /// Removes the member only if other members have copies of all its keys.
     Plain,
-    /// Even if it has the last copy of some keys.
+    /// Removes the member even if the member has the last copy of some keys.
     WithData,
-    /// Like `Plain`, and a new node takes over its partitions.
+    /// Like `Plain`, and a new node takes over the removed member's partitions.
     Replace { new: NodeId },
 }
 
@@ -52,14 +52,14 @@ pub struct LayoutPrepare {
     pub ballot: Ballot,
 }
 
-/// Paxos accept: asks a member of the previous epoch to accept the next one.
+/// Paxos accept: asks a member of the previous epoch to accept the next epoch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LayoutAccept {
     pub epoch: Epoch,
     pub ballot: Ballot,
 }
 
-/// Asks an old member to cancel a layout change. It replies with its layout, or `None` if it has confirmed the change.
+/// Asks an old member to cancel a layout change. The reply is its layout, or `None` if it has confirmed the change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CancelVote {
     /// The epoch that the change leads to.
@@ -72,8 +72,8 @@ pub struct ReadinessQuery;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Readiness {
-    /// The peers to which the node has a link that is up.
+    /// The peers to which the node has a working link.
     pub connected: Vec<NodeId>,
-    /// Its disk, if it has one.
+    /// The node's disk usage; `None` for a store without a disk.
     pub disk: Option<DiskUsage>,
 }

@@ -7,20 +7,20 @@ use crate::membership::{Member, MemberVersions};
 /// Pulls the entries of a peer's member list that the sender lacks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MembersPull {
-    /// The versions that the sender knows, by node.
+    /// For each member, the version of the sender's entry.
     pub digest: Vec<MemberVersions>,
 }
 
 /// The reply to a [`MembersPull`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MembersPulled {
-    /// Entries that are newer than in the digest. Others may follow in later replies.
+    /// The entries that are newer than the request's digest. Further entries may follow in later replies.
     pub newer: Vec<Member>,
-    /// The versions that the peer knows, by node.
+    /// For each member, the version of the replying peer's entry.
     pub digest: Vec<MemberVersions>,
 }
 
-/// Sends a peer the entries that its digest lacks.
+/// Sends a peer the member entries that are missing from the peer's digest.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MembersPush {
     pub newer: Vec<Member>,

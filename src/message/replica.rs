@@ -26,7 +26,7 @@ pub struct Address {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaPut {
     pub view: View,
-    /// The cluster time when it was sent: a record that arrives too late is not stored.
+    /// The cluster time when the batch was sent. A record that arrives too late is not stored.
     pub sent: WallTime,
     pub items: Vec<ReplicaPutItem>,
 }
@@ -34,13 +34,13 @@ pub struct ReplicaPut {
 /// One record to merge.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaPutItem {
-    /// Id that the reply repeats.
+    /// The operation id, which the reply repeats.
     pub operation: OperationId,
     pub address: Address,
     pub record: Bytes,
     /// True if the reply has to wait for the disk, whatever the bucket's durability.
     pub synced: bool,
-    /// True if the record holds everything that enough other owners have: it may replace a corrupt one.
+    /// True if the record was merged from enough other owners to replace a corrupt local record.
     pub repair: bool,
     /// The owner for which the receiver stores the record, as a fallback.
     pub stands_in_for: Option<NodeId>,
@@ -49,14 +49,14 @@ pub struct ReplicaPutItem {
 /// Outcomes of the items of [`ReplicaPut`]s.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaStored {
-    /// The replica's view. If it is newer than the view of an operation, the item is stored but does not
-    /// count.
+    /// The replica's epoch and phase. If this view is newer than an operation's view, the operation's item is stored
+    /// but does not count for the quorum.
     pub view: View,
     /// Items that are stored as durably as requested.
     pub stored: Vec<OperationId>,
     /// Items that are not stored, with their errors.
     pub failed: Vec<(OperationId, ReplicaError)>,
-    /// Items that lost to a last-writer-wins version with this stamp. Their outcome is in this reply or a later one.
+    /// Items that lost to a stored last-writer-wins stamp, with that stamp. Their outcome may follow in a later reply.
     pub outranked: Vec<(OperationId, Stamp)>,
 }
 
@@ -70,12 +70,12 @@ pub struct ReplicaGet {
 /// One record to read.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaGetItem {
-    /// Id that the reply repeats.
+    /// The operation id, which the reply repeats.
     pub operation: OperationId,
     pub address: Address,
-    /// The coordinator's record: a replica with the same one replies `Same`.
+    /// A summary of the coordinator's record. A replica that has the same record replies `Same`.
     pub summary: Option<Summary>,
-    /// True if the receiver is asked as a fallback: it need not own the key.
+    /// True if the receiver is asked as a fallback, and so need not own the key.
     pub fallback: bool,
 }
 
@@ -87,23 +87,23 @@ pub struct ReplicaGot {
     pub items: Vec<(OperationId, RecordReply)>,
 }
 
-/// Client requests for another node to coordinate. They are never forwarded again.
+/// Client requests for another node to coordinate. A forwarded request is never forwarded again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Forward {
-    /// The cluster time when it was sent: a write that arrives after its deadline is refused.
+    /// The cluster time when the batch was sent. A write that arrives after its deadline is refused.
     pub sent: WallTime,
     pub items: Vec<ForwardItem>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ForwardItem {
-    /// Id that the reply repeats.
+    /// The operation id, which the reply repeats.
     pub operation: OperationId,
     /// Kind of the client's frame.
     pub kind: Kind,
     /// Time that the client will still wait.
     pub remaining_ms: u32,
-    /// True if the client or another coordinator may have sent it before.
+    /// True if the client or another coordinator may have sent this request before.
     pub repeated: bool,
     /// The body of the client's frame.
     pub body: Bytes,
@@ -130,7 +130,7 @@ pub struct ForwardedItem {
 pub struct ReplicaList {
     pub bucket: BucketId,
     pub partition: u16,
-    /// Stored key after which to start; empty: the start of the partition.
+    /// The stored key after which to start; empty to start at the beginning of the partition.
     pub after: Bytes,
     /// Maximum number of keys.
     pub limit: u32,
@@ -141,21 +141,21 @@ pub struct ReplicaList {
 pub struct ReplicaListed {
     /// The view of the replica.
     pub view: View,
-    /// Each stored key, and true if it has a live value.
+    /// Each stored key, with true if the key has a live value.
     pub keys: Vec<(Bytes, bool)>,
-    /// Stored key up to which this reply is complete; empty: the end of the partition.
+    /// The stored key up to which this reply is complete; empty if the reply reaches the end of the partition.
     pub through: Bytes,
 }
 
-/// Hinted handoff: requests the next records that an owner has missed. The receiver delivers them with its own
-/// [`ReplicaPut`]s before it replies.
+/// Hinted handoff: requests the next records that an owner has missed. The receiver delivers the records in
+/// [`ReplicaPut`]s before replying.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HintPull {
     /// The owner, which sends the request.
     pub owner: NodeId,
-    /// Hint after which to start, as the last reply named it; empty: the first.
+    /// The cursor from the previous reply; empty to start at the first hint.
     pub after: Bytes,
-    /// The owner's answered and slow client requests since its start, by which deliveries are throttled.
+    /// The owner's counts of answered and of slow client requests since its start. The counts throttle deliveries.
     pub requests: (u64, u64),
 }
 
@@ -166,6 +166,6 @@ pub struct HintsPulled {
     pub tried: u32,
     /// Records that the owner has synced.
     pub delivered: u32,
-    /// The last hint that was tried; empty: there are no more.
+    /// The cursor: the last hint whose delivery was tried; empty if no hints remain.
     pub through: Bytes,
 }

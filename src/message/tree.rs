@@ -1,7 +1,7 @@
 //! Messages of anti-entropy: in an exchange, an owner compares its Merkle trees with those of a peer, and pulls the
 //! records that it lacks.
 //!
-//! Sums are halves of [`Sum`](crate::merkle::Sum)s; `None` is unknown and differs from everything.
+//! A tree hash in these messages is half of a [`Sum`](crate::merkle::Sum). An unknown hash (`None`) matches no hash.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -16,63 +16,63 @@ use crate::store::{SliceId, StoreAge};
 use crate::time::WallTime;
 use crate::version::Origin;
 
-/// Reads the sums and clocks of all slices that the sender owns as well.
+/// Reads the Merkle root hashes and the clocks of all slices that both the sender and the receiver own.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TreeRoots {
     pub owner: NodeId,
-    /// The age of the sender's store; `None` while it may lack writes.
+    /// The age of the sender's store; `None` while that store may lack writes.
     pub age: Option<StoreAge>,
     /// The sender has every record that the receiver had at this time, by the receiver's clock. The receiver clears the
     /// sender's dirty slices from before that time.
     pub complete_as_of: Option<WallTime>,
 }
 
-/// The sum of a slice, and the number of its records.
+/// The Merkle root hash of a slice, and the number of records in the slice.
 pub type SliceSum = (u64, u32);
 
-/// The sum and the clock of each slice.
+/// The Merkle root hash and the clock of each slice.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TreeRootsRead {
-    /// The time before the sums were read.
+    /// The wall time just before the hashes were read.
     pub as_of: WallTime,
     /// Whether the store may lack writes.
     pub state: RebuildState,
-    /// The view of the layout before the sums were read.
+    /// The node's epoch and phase just before the hashes were read.
     pub view: View,
-    /// Changes when the node may have lost a record.
+    /// A digest of the shards' origins, which changes whenever the node may have lost a record.
     pub origins_digest: u64,
-    /// The origins of the next dots of its shards.
+    /// The origin under which each shard of the node will issue its next dot.
     pub origins: Vec<Origin>,
     /// The distinct slice clocks: most slices of a node have the same clock.
     pub clocks: Vec<SliceClock>,
-    /// Slices, their sums, and their indexes into `clocks`.
+    /// Each slice with its root hash, its record count, and the index of its clock in `clocks`.
     pub slices: Vec<(SliceId, Option<SliceSum>, u16)>,
-    /// Slices of the sender for which this node holds records as a fallback.
+    /// The requester's slices for which the replying node holds records as a fallback.
     pub stands_in: Vec<SliceId>,
 }
 
-/// Reads the sums of the children of inner tree nodes.
+/// Reads the hashes of the children of inner Merkle tree nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TreeChildren {
     pub nodes: Vec<TreeNode>,
 }
 
-/// The sums of the children, in the order of the tree nodes.
+/// The hashes of the children, in the order of the requested tree nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TreeChildrenRead {
     pub sums: Vec<Option<u64>>,
-    /// Changes when the node may have lost a record.
+    /// A digest of the shards' origins, which changes whenever the node may have lost a record.
     pub origins_digest: u64,
 }
 
-/// Reads the records under tree nodes that the sender lacks.
+/// Pulls the records that the sender lacks, from the key ranges of some Merkle tree nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordsPull {
-    /// The tree nodes, in key order and without overlaps: otherwise the reply is not whole.
+    /// The tree nodes, in key order and without overlaps. Any other list gets an incomplete reply.
     pub nodes: Vec<NodeContents>,
-    /// The sender's distinct slice clocks: the receiver holds back values that they cover.
+    /// The sender's distinct slice clocks. The receiver omits the values that these clocks cover.
     pub clocks: Vec<SliceClock>,
-    /// Stored key after which to start, as the last reply named it; empty: the first.
+    /// The cursor from the previous reply; empty to start at the first key.
     pub after: Bytes,
 }
 
@@ -83,22 +83,22 @@ pub struct NodeContents {
     /// The second half of each record's fingerprint: eight bytes, big-endian, in ascending order. Records that the
     /// slice clock describes sufficiently are omitted.
     pub fingerprints: Bytes,
-    /// The sums of all fingerprints, in place of a long list.
+    /// The sums of all fingerprints under the tree node, sent instead of a long list of fingerprints.
     pub sums: Option<SetSums>,
-    /// The index of its slice's clock in `clocks`; `None` if every value is wanted.
+    /// The index of the slice's clock in `clocks`; `None` if the sender wants every value.
     pub clock: Option<u16>,
 }
 
-/// Reads the clocks of the receiver's slices, for cleanup: the sender has records of slices that it no longer owns.
+/// Reads the receiver's slice clocks. A node in cleanup sends this for the slices that it no longer owns.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SliceClocksQuery;
 
-/// The slice clocks of an owner: the dots that it has processed durably.
+/// The slice clocks of an owner: the dots that the owner has processed durably.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SliceClocksRead {
     /// The distinct clocks.
     pub clocks: Vec<SliceClock>,
-    /// The slices, and their indexes into `clocks`.
+    /// Each slice with the index of its clock in `clocks`.
     pub slices: Vec<(SliceId, u16)>,
 }
 
@@ -107,21 +107,21 @@ pub struct SliceClocksRead {
 pub struct RecordsPulled {
     /// Stored keys and encoded records.
     pub records: Vec<(Bytes, Bytes)>,
-    /// Stored key up to which this reply is complete; empty: the end of the last tree node.
+    /// The stored key up to which this reply is complete; empty if the reply reaches the end of the last tree node.
     pub through: Bytes,
     /// A bit for each fingerprint of the request, lowest bit first: whether both sides have the record.
     pub common: Bytes,
-    /// For each tree node with sums that this reply covers: the fingerprint that only the requester has, from
-    /// [`SetSums::residue`], or 0 if there is none. `None` if the two sides differ in more: the requester then has to
-    /// list its fingerprints.
+    /// One entry for each tree node that was requested with sums and is covered by this reply. The entry is the one
+    /// fingerprint that only the requester has ([`SetSums::residue`]), or 0 if there is none. The entry is `None` if
+    /// the two nodes differ in more records: the requester must list its fingerprints in that case.
     pub summed: Vec<Option<u64>>,
-    /// Whether values were held back because the requester has processed them.
+    /// Whether the reply omits values because the requester's slice clocks cover them.
     pub holds_back: bool,
     /// False if a record could not be read.
     pub is_whole: bool,
-    /// The node's answered and slow client requests since its start: a bootstrapping node has no clients yet, and
-    /// throttles by the client load of its source.
+    /// The replying node's counts of answered and of slow client requests since its start. A bootstrapping node has no
+    /// clients yet, so its transfers are throttled by the client load of the source node.
     pub requests: (u64, u64),
-    /// Changes when the node may have lost a record.
+    /// A digest of the shards' origins, which changes whenever the node may have lost a record.
     pub origins_digest: u64,
 }

@@ -1,4 +1,4 @@
-//! Quorums: how many replies a request needs, and whether it has them.
+//! Quorums: how many replies a request needs, and whether the request has enough replies.
 
 mod places;
 mod tracker;

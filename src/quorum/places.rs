@@ -3,8 +3,8 @@
 /// The most places of one request: twice the largest replication factor.
 pub const PLACES_MAX: u8 = 32;
 
-/// A set of places. A place is an index into the preference list of a key: the first n are those of the
-/// owners. A fallback counts for the place of the owner that it stands in for.
+/// A set of places. A place is an index into the preference list of a key: the first n places belong to the owners. A
+/// fallback counts for the place of the owner that it stands in for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Places(u32);
 
@@ -25,7 +25,7 @@ impl Places {
         self.0 |= bit(place);
     }
 
-    /// Removes a place. Returns whether it was in the set.
+    /// Removes a place. Returns whether the place was in the set.
     pub fn remove(&mut self, place: usize) -> bool {
         let contained = self.contains(place);
         self.0 &= !bit(place);
@@ -70,7 +70,7 @@ impl Places {
     }
 }
 
-/// A place beyond the last is in no set.
+/// The bit of a place; zero for a place beyond the maximum.
 fn bit(place: usize) -> u32 {
     u32::try_from(place).map_or(0, |place| 1_u32.checked_shl(place).unwrap_or(0))
 }

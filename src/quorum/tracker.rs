@@ -11,15 +11,15 @@ use crate::failpoints::{self, PlantedBug};
 /// Whether a request has its quorum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Progress {
-    /// Not yet, and enough replies may still come.
+    /// The quorum is not met yet, but enough replies may still come.
     Pending,
-    /// Yes, in every owner set.
+    /// The quorum is met in every owner set.
     Met,
-    /// No: in some owner set too many places have failed.
+    /// The quorum can't be met: too many replicas of one owner set have failed.
     Unreachable,
 }
 
-/// The numbers behind [`Progress`], for errors.
+/// The reply counts from which [`Progress`] is derived, for error messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Tally {
     /// Places that must acknowledge.
@@ -41,7 +41,7 @@ pub struct Tracker {
     awaited: Places,
     owners: OwnerSet,
     joint: Option<OwnerSet>,
-    /// Sets that each need a majority of owners; empty if the quorum is a number.
+    /// The owner sets that each need a majority for a zone quorum; empty if the quorum is a plain number.
     zones: Vec<OwnerSet>,
 }
 
@@ -54,7 +54,7 @@ struct OwnerSet {
 }
 
 impl OwnerSet {
-    /// With fewer places than required, all are needed: a small cluster has no more. An empty set has no quorum.
+    /// If the set has fewer places than `required`, as in a small cluster, all must reply. An empty set has no quorum.
     fn new(places: Places, required: u8) -> Self {
         Self {
             places,
@@ -65,7 +65,7 @@ impl OwnerSet {
 }
 
 impl Tracker {
-    /// Tracks a request that needs `required` of these places, or all if there are fewer.
+    /// Tracks a request that needs replies from `required` of these places, or from all places if there are fewer.
     pub fn new(places: Places, required: u8) -> Self {
         Self {
             acknowledged: Places::default(),
@@ -86,14 +86,14 @@ impl Tracker {
         self
     }
 
-    /// Adds the owners of the other epoch during a layout change. They need a quorum of their own.
+    /// Adds the owners of the other epoch during a layout change. Those owners need a separate quorum.
     #[must_use]
     pub fn joined_by(mut self, places: Places, required: u8) -> Self {
         self.joint = Some(OwnerSet::new(places, required));
         self
     }
 
-    /// Also requires these majorities, in which fallbacks don't count.
+    /// Adds these zone majorities to the quorum. Fallbacks don't count towards a zone majority.
     #[must_use]
     pub fn with_majorities(mut self, sets: impl IntoIterator<Item = Majority>) -> Self {
         let sets = sets.into_iter();
@@ -112,25 +112,25 @@ impl Tracker {
         self.failed.remove(place);
     }
 
-    /// Counts the owner of a place as failed, unless it has acknowledged.
+    /// Counts the owner of a place as failed, unless the owner has acknowledged.
     pub fn fail(&mut self, place: usize) {
         if !self.acknowledged.contains(place) {
             self.failed.insert(place);
         }
     }
 
-    /// Counts the owner of a place as failed though it has acknowledged: it has lost its copy since.
+    /// Counts the owner of a place as failed despite its acknowledgement, because the owner has lost its copy.
     pub fn lose(&mut self, place: usize) {
         self.acknowledged.remove(place);
         self.failed.insert(place);
     }
 
-    /// Waits for the owner of a place again.
+    /// Counts a failed owner as pending again, so that the request waits for the owner's reply.
     pub fn retry(&mut self, place: usize) {
         self.failed.remove(place);
     }
 
-    /// Waits for a fallback in a place.
+    /// Notes that a fallback was asked in place of this owner, and may still reply.
     pub fn await_fallback(&mut self, place: usize) {
         self.awaited.insert(place);
     }
@@ -146,7 +146,7 @@ impl Tracker {
         self.awaited.remove(place);
     }
 
-    /// Counts the fallback in a place as failed though it has acknowledged.
+    /// Counts the fallback in a place as failed despite its acknowledgement, because it has lost its copy.
     pub fn lose_fallback(&mut self, place: usize) {
         self.stood_in.remove(place);
         self.awaited.remove(place);
@@ -168,7 +168,7 @@ impl Tracker {
         sets.fold(Places::default(), |all, owners| all.or(owners.places))
     }
 
-    /// The places of the owner sets that miss their quorum even if all `expected` places reply; empty if none does.
+    /// The places of the owner sets that miss their quorum even if all `expected` places reply.
     pub fn lacking(&self, expected: Places) -> Places {
         let (held, own) = (self.covered().or(expected), self.acknowledged.or(expected));
         let lacking = self.sets().filter(|owners| {
@@ -209,7 +209,7 @@ impl Tracker {
         })
     }
 
-    /// Each condition of the quorum: the number of its places, and their replies.
+    /// For each condition of the quorum, the number of places involved and the tally of their replies.
     fn tallies(&self) -> impl Iterator<Item = (u8, Tally)> {
         self.sets().flat_map(|owners| {
             let by_owners = (owners.by_owners > 0).then(|| self.tally_by_owners(owners));

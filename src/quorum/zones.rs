@@ -3,15 +3,15 @@
 use super::{Places, QuorumKind, majority};
 use crate::failpoints::{self, PlantedBug};
 
-/// The places of each zone, from the perspective of one node. For a numeric quorum, at most `own` is filled in.
+/// The places of a key's owners by zone, as seen from one node. A numeric quorum uses only `own`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Zones {
-    /// The places in the zone of that node.
+    /// The places of the owners in the local zone.
     pub own: Places,
-    /// The places of each other zone. Owners that the first layout with zones decommissions are in no zone.
+    /// The places of the owners in each other zone. An owner that leaves as zones are introduced has no zone.
     pub others: Vec<Places>,
-    /// Places for force-removed owners, after the other owners' places. They get no requests, but earlier majorities
-    /// may have counted them.
+    /// Places for force-removed owners, after the other owners' places. Force-removed owners get no requests, but
+    /// earlier majorities may have counted them.
     pub lost: Places,
 }
 
@@ -23,8 +23,8 @@ pub struct Majority {
 }
 
 impl Majority {
-    /// A majority of `all`, or all remaining places if they are fewer. So it includes every write of an earlier
-    /// majority that a remaining owner holds.
+    /// A majority of `all`, or all remaining owners if force-removals have left fewer than a majority. Either set sees
+    /// every write that an earlier majority acknowledged and that a remaining owner still holds.
     fn of(all: Places, lost: Places) -> Self {
         let places = all.without(lost);
         Self {
@@ -41,15 +41,15 @@ impl Zones {
         near.iter().chain(places.without(near).iter())
     }
 
-    /// The owners that reads ask, plus the force-removed owners.
+    /// The owners that serve reads, plus the force-removed owners.
     pub fn with_lost(&self, readers: Places) -> Places {
         readers.or(self.lost)
     }
 
-    /// The majorities among these places that a quorum needs; none if it is a number.
+    /// The majorities among these places that a zone quorum needs; empty for a numeric quorum.
     ///
-    /// If the local zone has no owner, all places form one set: its majority intersects every `each` quorum, and every
-    /// other such majority.
+    /// If the local zone has no owner, a majority of all owners is required. A majority of all owners intersects every
+    /// `each` quorum, and every other majority of all owners.
     pub fn majorities(&self, kind: QuorumKind, places: Places) -> Vec<Majority> {
         let is_left = |zone: &Places| !zone.without(self.lost).is_empty();
         let own = self.own.and(places);

@@ -14,7 +14,7 @@ use crate::version::Record;
 /// The fewest fingerprints that are sent as sums: a shorter list takes no more bytes than the sums.
 const SUMMED_MIN: usize = 3;
 
-/// The most bytes of records that are summed: half of one range read of the peer, which must read its whole leaf.
+/// The most bytes of records that one pair of sums covers: half of a range read, since the peer reads the leaf at once.
 const SUMMED_BYTES_MAX: usize = RANGE_BYTES_MAX / 8;
 
 /// Reads the records below a tree node, range by range.
@@ -26,13 +26,13 @@ pub struct ContentsRead {
     own: Option<Arc<SliceClock>>,
     /// Whether sums may replace the fingerprints, where sums take fewer bytes.
     pub(super) sums: bool,
-    /// The bytes of the records so far.
+    /// The total size of the records read so far, in bytes.
     bytes: usize,
     /// The peer's slice clock.
     theirs: Arc<SliceClock>,
     after: Bytes,
     fingerprints: Vec<u64>,
-    /// The fingerprints of the records that the local clock implies.
+    /// The fingerprints of the records whose writes are all covered by the local slice clock.
     implied: Vec<u64>,
     doubtful: Vec<(u64, StoredKey)>,
     /// False if a record is corrupt.
@@ -43,18 +43,18 @@ pub struct ContentsRead {
 #[derive(Debug)]
 pub struct Contents {
     pub node: TreeNode,
-    /// The sorted fingerprints, without the records that the clock implies.
+    /// The sorted fingerprints of the records, except records whose writes the local slice clock covers.
     pub fingerprints: Vec<u64>,
     /// The sums of all fingerprints, which replace a long list.
     pub sums: Option<SetSums>,
     /// The local slice clock; `None` if this node wants every record that it lacks.
     pub clock: Option<Arc<SliceClock>>,
-    /// The records with a write that the peer has processed: if the peer lacks the key, the write is obsolete.
+    /// Local records with a write that the peer has processed. If the peer lacks such a key, the write is obsolete.
     pub doubtful: Vec<(u64, StoredKey)>,
 }
 
 impl ContentsRead {
-    /// Reads a tree node, on a ring of `2^partition_bits` partitions, for a peer with the clock `theirs`.
+    /// Starts to read the records below `node` for a peer with the clock `theirs`, with `2^partition_bits` partitions.
     pub fn new(node: TreeNode, partition_bits: u8, theirs: Arc<SliceClock>) -> Self {
         Self {
             node,
@@ -71,7 +71,7 @@ impl ContentsRead {
         }
     }
 
-    /// Sets how much detail the peer gets. The peer need not send the records that the clock `own` implies.
+    /// Sets how much detail the peer gets. The peer need not send records whose writes the clock `own` covers.
     #[must_use]
     pub fn telling(self, detail: Detail, own: Arc<SliceClock>) -> Self {
         let own = (detail != Detail::Everything).then_some(own);
@@ -84,7 +84,7 @@ impl ContentsRead {
         range(self.node, self.partition_bits, &self.after)
     }
 
-    /// Takes a range. Returns the contents after the last range.
+    /// Adds the records of one range read. Returns the contents after the last range.
     pub fn read(&mut self, read: &RangeRead) -> Option<Contents> {
         for (key, record) in &read.entries {
             self.bytes += key.len() + record.len();
@@ -97,7 +97,7 @@ impl ContentsRead {
             self.after = last.clone();
             return None;
         }
-        // The clock may cover writes that were lost with a corrupt record.
+        // After a corrupt record, send no clock: the clock may cover writes that were lost with the record.
         let clock = self.own.take().filter(|_| self.is_whole);
         if clock.is_none() {
             self.fingerprints.append(&mut self.implied);

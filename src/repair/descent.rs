@@ -8,19 +8,19 @@ use crate::merkle::node::{CHILDREN, LEAVES};
 use crate::merkle::{Sum, TreeNode};
 use crate::store::SliceId;
 
-/// After this many consecutive timeouts the peer counts as overloaded, and the rest waits for the next exchange.
+/// After this many consecutive timeouts the peer counts as overloaded, and the descent stops until the next exchange.
 const TIMEOUTS_MAX: u32 = 8;
 
-/// From this level on, a subtree that is empty on one side (as on a new owner) is pulled whole, without its sums. The
-/// sums of all leaves of a slice take as many bytes as ten records of a kilobyte.
+/// At this level or deeper, a subtree that is empty on either node (such as a new owner) is pulled without comparing
+/// its sums. The sums of all leaves of a slice take as many bytes as ten records of a kilobyte.
 const WHOLE_LEVEL: u8 = 3;
 
-/// From this many records in a slice (eight a leaf) its leaves count as long, and are pulled one by one: sums show a
-/// difference in a long leaf, while a parent would need all fingerprints.
+/// In a slice with at least this many records (eight per leaf), the leaves count as long and are pulled one by one:
+/// sums can find the differing record in a long leaf, while pulling the leaf's parent would need all fingerprints.
 const LONG_LEAVES_FROM: u32 = 8 * LEAVES as u32;
 
-/// The tree nodes that differ between this node and a peer. The deepest come first, so the list stays short, however
-/// many records differ.
+/// The tree nodes that differ between this node and a peer. The deepest tree nodes come first, so the list stays short,
+/// however many records differ.
 #[derive(Clone, Debug, Default)]
 pub struct Descent {
     differing: Vec<TreeNode>,
@@ -28,9 +28,9 @@ pub struct Descent {
     alone: Vec<TreeNode>,
     /// The number of leaves that could not be read.
     unread: u64,
-    /// The slices of which this node may still lack a record.
+    /// The slices in which this node may still lack some of the peer's records.
     incomplete: BTreeSet<SliceId>,
-    /// The incomplete slices of which this node may lack a record that the peer can read.
+    /// The incomplete slices in which this node may lack a record that is still readable on the peer.
     behind: BTreeSet<SliceId>,
     /// Timeouts since the last successful pull.
     timeouts: u32,
@@ -43,7 +43,7 @@ pub struct Descent {
 pub enum Found {
     /// Inner nodes, whose children have to be compared.
     Inner(Vec<TreeNode>),
-    /// Tree nodes whose records have to be pulled, in key order. They don't overlap.
+    /// Tree nodes whose records have to be pulled, in key order and without overlap.
     Records(Vec<TreeNode>),
     /// The descent is done.
     Nothing,
@@ -56,9 +56,9 @@ pub enum Ended {
     Complete,
     /// This node has every record that the peer could read, but some of the peer's records are corrupt.
     Readable,
-    /// Some records could not be stored: the next exchange retries them.
+    /// This node could not store some of the pulled records. The next exchange pulls these records again.
     Partly,
-    /// One side could not read the records.
+    /// This node or the peer could not read the records.
     Failed,
     /// The peer did not reply in time.
     TimedOut,
@@ -80,8 +80,8 @@ impl Descent {
         self
     }
 
-    /// Takes the outcome of a pull. After a failure each leaf is retried alone, so that one bad block blocks no other
-    /// leaf. Returns false if the peer is overloaded.
+    /// Notes the outcome of a pull. After a failed pull each leaf is retried alone, so that a bad disk block affects no
+    /// other leaf. Returns false if the peer is overloaded.
     #[must_use]
     pub fn ended(&mut self, nodes: &[TreeNode], ended: Ended) -> bool {
         self.timeouts = match ended {
@@ -106,7 +106,7 @@ impl Descent {
         self.timeouts < TIMEOUTS_MAX
     }
 
-    /// Defers differing slices to a later exchange. Returns their number.
+    /// Defers the differing slices that `defers` selects to a later exchange. Returns the number of deferred slices.
     pub(super) fn defer(&mut self, defers: impl Fn(SliceId) -> bool) -> u64 {
         let deferred: Vec<_> = self
             .differing
@@ -123,12 +123,12 @@ impl Descent {
         }
     }
 
-    /// The slices of which this node may still lack a record.
+    /// The slices in which this node may still lack some of the peer's records.
     pub fn incomplete(&self) -> &BTreeSet<SliceId> {
         &self.incomplete
     }
 
-    /// The slices of which this node may lack a record that the peer can read.
+    /// The slices in which this node may lack a record that is still readable on the peer.
     pub fn behind(&self) -> &BTreeSet<SliceId> {
         &self.behind
     }
@@ -142,7 +142,7 @@ impl Descent {
         self.alone.is_empty() && self.differing.is_empty()
     }
 
-    /// Takes the next tree nodes, with at most `leaves_max` leaves.
+    /// Removes and returns the next tree nodes to process, which cover at most `leaves_max` leaves.
     pub fn next(&mut self, leaves_max: usize) -> Found {
         if let Some(leaf) = self.alone.pop() {
             return Found::Records(vec![leaf]);
@@ -154,7 +154,7 @@ impl Descent {
         }
     }
 
-    /// The start of the last run of at most `max` tree nodes that are all leaves or all inner nodes.
+    /// The index at which the last batch starts: at most `max` tree nodes, either all leaves or all inner nodes.
     fn run_start(&self, max: usize) -> usize {
         let is_leaf = self.differing.last().map(|last| last.is_leaf());
         let last = self.differing.iter().rev().take(max);
@@ -162,8 +162,8 @@ impl Descent {
         self.differing.len() - same.count()
     }
 
-    /// Takes the last leaves. A step ends at a boundary of the widest subtrees that fit into it, and reads no wider
-    /// subtree: otherwise the next step would read the same records again.
+    /// Removes and returns the last leaves of the list. A step ends at a boundary of the widest subtrees that fit into
+    /// the step, and reads no wider subtree: otherwise the next step would read the same records again.
     fn take_leaves(&mut self, max: usize) -> Vec<TreeNode> {
         let width = usize::from(CHILDREN).pow(max.ilog(CHILDREN.into()));
         let group = |node: &TreeNode| (node.slice, node.level, node.leaves().start / width);
@@ -175,7 +175,7 @@ impl Descent {
         gathered(self.differing.split_off(first), width, &self.long)
     }
 
-    /// Compares the local and the peer's sums of the children of inner nodes; `None` is unknown, and counts as
+    /// Compares the local sums with the peer's sums for the children of inner nodes. An unknown sum (`None`) counts as
     /// different. Returns false if the peer has sent the wrong number of sums.
     #[must_use]
     pub fn compare(
@@ -193,7 +193,7 @@ impl Descent {
         let children = usize::from(CHILDREN);
         let sums = here.chunks(children).zip(there.chunks(children));
         for (node, (here, there)) in nodes.iter().zip(sums) {
-            // For example after the loss of a tree: descending to each leaf would take thousands of requests.
+            // Sums are unknown after the loss of a tree, and descending to each leaf would take thousands of requests.
             match is_unknown(here) || is_unknown(there) {
                 true => self.alone.push(*node),
                 false => self.add(node.children(), here, there),
@@ -227,9 +227,9 @@ impl Descent {
     }
 }
 
-/// Replaces leaves by their parents where half of the siblings differ: one read of a parent is cheaper than one of each
-/// leaf, and the fingerprints of a few more records cost little, unless the leaves are long. No parent has more leaves
-/// than `width_max`.
+/// Replaces sibling leaves by their parent if at least half of the siblings differ. One read of the parent is cheaper
+/// than a read of each leaf, and the extra fingerprints cost little unless the leaves are long. No chosen parent has
+/// more than `width_max` leaves.
 fn gathered(mut nodes: Vec<TreeNode>, width_max: usize, long: &BTreeSet<SliceId>) -> Vec<TreeNode> {
     nodes.sort_unstable();
     let mut done: Vec<TreeNode> = Vec::new();

@@ -17,7 +17,7 @@ use crate::time::WallTime;
 use crate::version::Origin;
 
 impl TreeRootsRead {
-    /// The reply with these slices: their sums and clocks.
+    /// Builds a reply with the root sum and the clock of each of these slices.
     pub fn new(
         (as_of, state, view): (WallTime, RebuildState, View),
         origins_digest: u64,
@@ -45,14 +45,14 @@ impl TreeRootsRead {
 
 #[derive(Clone, Debug)]
 pub struct Exchange {
-    /// The peer's time before it read its trees.
+    /// The peer's wall-clock time just before the peer read its Merkle trees.
     pub as_of: WallTime,
-    /// Changes when the peer may have lost a record: its records then no longer prove its clocks.
+    /// Changes when the peer may have lost a record, so that the peer's clocks may cover writes that the peer lacks.
     pub origins_digest: u64,
     pub descent: Descent,
-    /// The origins of this node's shards. A change means that a shard may have lost a record.
+    /// The origins of this node's shards. If these origins change, a shard may have lost a record.
     pub own_origins: Vec<Origin>,
-    /// Whether the peer has first written its queued records, as it does for a rebuilding store.
+    /// Whether the peer stored its queued writes before replying. A peer does that when the sender is rebuilding.
     pub includes_queued: bool,
     origins: Vec<Origin>,
     own: SliceClocks,
@@ -69,11 +69,11 @@ pub struct Exchange {
 /// The result of an exchange.
 #[derive(Clone, Debug, Default)]
 pub struct Exchanged {
-    /// The origins of this node's shards at the start.
+    /// The origins of this node's shards at the start of the exchange.
     pub own_origins: Vec<Origin>,
     /// The origins of the peer's shards.
     pub origins: Vec<Origin>,
-    /// The clocks of this node at the start.
+    /// The slice clocks of this node at the start of the exchange.
     pub own: SliceClocks,
     /// The clocks of the peer, for the slices that both nodes own.
     pub clocks: SliceClocks,
@@ -85,24 +85,24 @@ pub struct Exchanged {
     pub stands_in: BTreeSet<SliceId>,
     /// False if the peer knows slices of buckets that are unknown here.
     pub knows_all: bool,
-    /// Whether the peer has first written its queued records.
+    /// Whether the peer stored its queued writes before replying.
     pub includes_queued: bool,
     /// Whether the peer's store may lack writes.
     pub state: RebuildState,
-    /// The peer's view of the layout, from before it read its trees.
+    /// The peer's view of the layout just before the peer read its Merkle trees.
     pub view: View,
 }
 
 impl Exchanged {
-    /// Whether this node, under `view`, knew all slices that it shares with the peer. Under a newer layout of the peer
-    /// this node may own more.
+    /// Whether the exchange covered all slices that the two nodes share, given this node's layout `view`. If the peer
+    /// has a newer layout, this node may own slices that it does not know of yet.
     pub fn has_seen_all_slices(&self, view: View) -> bool {
         self.knows_all && self.view <= view
     }
 }
 
 impl Exchange {
-    /// Begins with the reply of a peer, and the sums and clocks of the slices that this node owns.
+    /// Begins an exchange from the peer's first reply, and from the sums and clocks of this node's slices.
     pub fn new(
         there: TreeRootsRead,
         here: Vec<(SliceId, Option<Sum>, SliceClock)>,
@@ -161,8 +161,8 @@ impl Exchange {
         }
     }
 
-    /// Defers to the rebalance the slices that this node (`here`) or the peer (`there`) gains, while the receiver lacks
-    /// over a tenth of their records. Deferred slices count as incomplete. Returns their number.
+    /// Leaves a slice to the rebalance if this node (`here`) or the peer (`there`) gains the slice and still lacks over
+    /// a tenth of its records. Deferred slices count as incomplete. Returns the number of deferred slices.
     pub fn defer_transfers(
         &mut self,
         here: impl Fn(SliceId) -> bool,
@@ -175,13 +175,13 @@ impl Exchange {
         })
     }
 
-    /// Leaves out all other slices, which count as incomplete.
+    /// Limits the exchange to `slices`. All other slices that differ count as incomplete.
     pub fn restrict_to(&mut self, slices: &BTreeSet<SliceId>) {
         self.descent.defer(|slice| !slices.contains(&slice));
     }
 
-    /// Takes the sums of children, as [`Descent::compare`] does. Fails if the peer may have lost a record since the
-    /// start: equal sums would no longer prove that this node has what the peer's clock covered.
+    /// Compares the sums of child nodes, like [`Descent::compare`]. Fails if the peer may have lost a record during the
+    /// exchange: equal sums would no longer prove that this node has every write that the peer's clock covered.
     pub fn compare(
         &mut self,
         nodes: &[TreeNode],
@@ -199,8 +199,8 @@ impl Exchange {
         self.clocks.get(&slice).cloned().unwrap_or_default()
     }
 
-    /// The records that this node has in these slices, and their total as extrapolated from the peer's record counts.
-    /// `None` if the peer has none of the slices.
+    /// The number of records that this node has in these slices, and the expected total, extrapolated from the peer's
+    /// record counts. `None` if the peer has none of the slices.
     pub fn progress(&self, slices: &BTreeSet<SliceId>) -> Option<JobProgress> {
         let theirs = slices.iter().filter_map(|slice| self.records.get(slice));
         let sum: u64 = theirs.clone().map(|(_, theirs)| u64::from(*theirs)).sum();

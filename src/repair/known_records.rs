@@ -16,7 +16,7 @@ pub(super) struct KnownRecords {
     pub fingerprints: Bytes,
     /// The position of the first of these fingerprints in the whole request.
     pub first: usize,
-    /// The sums of all the sender's fingerprints, instead of the list.
+    /// The sums of all the sender's fingerprints, if the sender has sent sums instead of a list.
     pub sums: Option<SetSums>,
     /// The sender's slice clock.
     pub clock: Option<Arc<SliceClock>>,

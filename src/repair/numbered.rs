@@ -6,7 +6,7 @@ use crate::gc::{SliceClock, SliceClocks};
 use crate::message::tree::SliceClocksRead;
 use crate::store::SliceId;
 
-/// The number of a clock in the list of a message. A new clock is appended.
+/// The index of a clock in the clock list of a message. A clock that is not in the list is appended.
 pub(super) fn number<C: PartialEq>(clock: C, clocks: &mut Vec<C>) -> u16 {
     let known = clocks.iter().rposition(|known| *known == clock);
     let number = known.unwrap_or_else(|| {
@@ -16,14 +16,14 @@ pub(super) fn number<C: PartialEq>(clock: C, clocks: &mut Vec<C>) -> u16 {
     u16::try_from(number).unwrap_or(u16::MAX)
 }
 
-/// The clock with this number; an empty clock if there is none.
+/// The clock at index `number`; an empty clock if the index is out of range.
 pub(super) fn numbered(number: u16, clocks: &[Arc<SliceClock>]) -> Arc<SliceClock> {
     let clock = clocks.get(usize::from(number));
     clock.cloned().unwrap_or_default()
 }
 
 impl SliceClocksRead {
-    /// The reply with these slices.
+    /// Builds a reply with the clocks of these slices.
     pub fn new(slices: impl IntoIterator<Item = (SliceId, SliceClock)>) -> Self {
         let mut clocks = Vec::new();
         let slices = slices.into_iter();

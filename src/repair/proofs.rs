@@ -1,8 +1,8 @@
-//! Proofs of convergence: the time as of which a node has every write that the other owners of a slice had.
+//! Proofs of convergence: the time up to which a node has every write that the other owners of a slice had.
 //!
-//! Under writes the trees of two owners are seldom equal at any instant. But a complete exchange proves that the node
-//! has processed every write that the peer had at the start. If that holds for each pair of owners, the owners agree on
-//! all writes from before the earliest of these starts.
+//! Under write load the Merkle trees of two owners are seldom equal at any instant. But a complete exchange proves that
+//! the node has processed every write that the peer had when the exchange began. Once each owner has completed an
+//! exchange with each other owner, all owners agree on the writes from before the earliest of these exchanges.
 
 use std::collections::BTreeMap;
 
@@ -17,13 +17,13 @@ use crate::time::Moment;
 pub struct Proofs(BTreeMap<(SliceId, NodeId), Moment>);
 
 impl Proofs {
-    /// Takes an exchange that began at `began`.
+    /// Notes a finished exchange that began at `began`.
     pub fn exchanged(&mut self, peer: NodeId, began: Moment, exchanged: &Exchanged) {
         let slices = exchanged.complete.keys();
         self.0.extend(slices.map(|slice| ((*slice, peer), began)));
     }
 
-    /// The proof for a slice with these other owners.
+    /// The proof of convergence for a slice whose other owners are `others`.
     pub fn of(&self, slice: SliceId, others: &[NodeId], now: Moment) -> SliceProof {
         let earlier =
             |earliest: Moment, peer: &NodeId| Some(earliest.min(*self.0.get(&(slice, *peer))?));

@@ -8,7 +8,7 @@ use crate::merkle::TreeNode;
 /// The detail in which a pull describes the local records to the peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Detail {
-    /// The clock, and sums where they are shorter than the fingerprints: enough for one differing record in a leaf.
+    /// The slice clock, and sums if they are shorter than the fingerprints. Sums find one differing record per leaf.
     Sums,
     /// The fingerprints, and the clock.
     Fingerprints,
@@ -21,7 +21,7 @@ pub enum Detail {
 pub struct PullRounds {
     next: Option<Detail>,
     nodes: Vec<TreeNode>,
-    /// The tree nodes of which the peer has held back records.
+    /// The tree nodes for which the peer has omitted records that this node's clock covers.
     held_back: BTreeSet<TreeNode>,
 }
 

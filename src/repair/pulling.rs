@@ -24,8 +24,8 @@ pub struct Pulling {
     holds_back: bool,
     nodes: Vec<Contents>,
     after: Bytes,
-    /// Local records with a write that the peer has processed, by fingerprint. So far the peer has shown neither these
-    /// records nor other records of their keys.
+    /// Local records with a write that the peer has processed, by fingerprint. So far the peer has neither confirmed
+    /// these records nor sent other records for their keys.
     doubtful: BTreeMap<u64, StoredKey>,
     /// Tree nodes for which the peer needs the fingerprints, since too many records differ for the sums.
     unclear: BTreeSet<TreeNode>,
@@ -34,7 +34,7 @@ pub struct Pulling {
 /// Why a pull has ended early.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PullError {
-    /// The peer's records no longer prove its clock.
+    /// The peer may have lost a record, so the peer's clock may cover writes that the peer lacks.
     #[error("the peer may have lost a record since the exchange began")]
     Reopened,
     /// The cursor of the reply did not advance.
@@ -45,11 +45,11 @@ pub enum PullError {
 /// The findings of a pull about local records that the peer does not have.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Doubtful {
-    /// The peer lacks these keys though it has processed a write of them.
+    /// Keys that the peer lacks, although the peer has processed a write to each key.
     pub obsolete: Vec<StoredKey>,
-    /// Tree nodes that differ in more than one record: they have to be pulled again with fingerprints.
+    /// Tree nodes that differ in more than one record, and have to be pulled again with fingerprints.
     pub unclear: BTreeSet<TreeNode>,
-    /// Leaves of which the peer has held back records: they have to be pulled again without a clock.
+    /// Leaves for which the peer has omitted records. These leaves have to be pulled again without a clock.
     pub held_back: BTreeSet<TreeNode>,
 }
 
@@ -112,7 +112,7 @@ impl Pulling {
         })
     }
 
-    /// Takes the reply. After an error none of its records may be merged.
+    /// Processes the peer's reply. After an error, the caller must not merge any record of the reply.
     pub fn take(&mut self, pulled: &RecordsPulled, partition_bits: u8) -> Result<(), PullError> {
         if pulled.origins_digest != self.origins_digest {
             return Err(PullError::Reopened);
@@ -138,7 +138,7 @@ impl Pulling {
         Ok(())
     }
 
-    /// Takes the differences that the peer has found from the sums.
+    /// Processes the differences that the peer has computed from the sums.
     fn take_sums(&mut self, summed: &[Option<u64>]) {
         let nodes = self.nodes.iter_mut().filter(|own| own.sums.is_some());
         for (own, found) in nodes.zip(summed) {
@@ -151,7 +151,7 @@ impl Pulling {
         }
     }
 
-    /// A record is no longer doubtful if the peer has it too, or has sent another record of its key.
+    /// A local record is no longer doubtful once the peer confirms the record, or sends another record for the key.
     fn clear_up(&mut self, pulled: &RecordsPulled) {
         let named = self.nodes.iter().flat_map(|node| &node.fingerprints);
         for (at, fingerprint) in named.enumerate() {
@@ -165,12 +165,12 @@ impl Pulling {
             .retain(|_, key| sent.binary_search(&key.as_bytes()).is_err());
     }
 
-    /// Whether the peer has sent every record that it had; false if it could not read one.
+    /// Whether the peer has sent all its records; false if the peer could not read some record.
     pub fn is_whole(&self) -> bool {
         self.is_whole
     }
 
-    /// The local records that the peer has not shown.
+    /// The local records that the peer has neither confirmed nor replaced.
     pub fn doubtful(self, partition_bits: u8) -> Doubtful {
         let (keys, unclear) = (self.doubtful.into_values(), self.unclear);
         let leaf =

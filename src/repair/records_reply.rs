@@ -1,4 +1,4 @@
-//! The reply to a [`RecordsPull`]: the records that its sender lacks.
+//! The reply to a [`RecordsPull`]: the records that the requesting node lacks.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,8 +14,8 @@ use crate::limits::{COMPARED_BYTES_MAX, RANGE_BYTES_MAX};
 use crate::message::tree::{RecordsPull, RecordsPulled};
 use crate::store::{Range, RangeRead, StoredKey};
 
-/// Bytes of records after which a reply ends. The last record may exceed them by its full size, and the whole
-/// still fits a message between nodes.
+/// A reply ends once its records reach this many bytes. The last record may exceed the limit by its full size, and the
+/// reply still fits into one message between nodes.
 const BYTES_MAX: usize = RANGE_BYTES_MAX / 4;
 
 #[derive(Debug)]
@@ -30,15 +30,15 @@ pub struct RecordsReply {
     bytes: usize,
     /// Bytes of all records that were read.
     read: usize,
-    /// A bit for each fingerprint of the request: whether this node has it as well.
+    /// A bit for each fingerprint in the request: whether this node has the same record.
     common: Vec<u8>,
-    /// For each tree node with sums, the fingerprint that only the sender has.
+    /// For each tree node that was requested with sums, the fingerprint that only the requesting node has.
     summed: Vec<Option<u64>>,
-    /// Whether records were held back because the sender's clock implies them.
+    /// Whether records were omitted because the requesting node's clock covers their writes.
     holds_back: bool,
     /// False if a record could not be read.
     is_whole: bool,
-    /// The GC watermark: the sender may have purged tombstones at or below it already.
+    /// The GC watermark. The requesting node may already have purged tombstones at or below the watermark.
     gc_watermark: Arc<SliceClocks>,
 }
 
@@ -65,8 +65,8 @@ impl RecordsReply {
             node.is_valid() && node.range(partition_bits).1 > pull.after
         };
         let mut nodes: Vec<_> = known.filter(is_left).collect();
-        // One cursor passes all tree nodes. It would skip records of overlapping tree nodes, and the sender would treat
-        // its own copies as deleted.
+        // One cursor runs through all tree nodes. If tree nodes overlapped, the cursor would skip records, and the
+        // requesting node would treat its copies of these records as deleted.
         let is_whole = nodes.is_sorted_by(|one, next| one.node.is_before(next.node))
             || failpoints::is_planted(PlantedBug::PullOverlappingNodes);
         nodes.reverse();
@@ -90,7 +90,7 @@ impl RecordsReply {
         let next = self.nodes.last()?;
         let left = BYTES_MAX.checked_sub(self.bytes + 1)?;
         let _has_time = COMPARED_BYTES_MAX.checked_sub(self.read)?;
-        // A tree node with sums has to be read whole. At most one of its records is sent.
+        // A tree node that was requested with sums must be read whole. The reply has at most one of its records.
         let bytes_max = next.sums.map_or(left + 1, |_| BYTES_MAX);
         Some(Range {
             bytes_max,
@@ -98,7 +98,7 @@ impl RecordsReply {
         })
     }
 
-    /// Takes the range. Corrupt records are left out: they must not spread.
+    /// Adds the records of one range read. Corrupt records are left out, so that corruption does not spread.
     pub fn read(&mut self, read: RangeRead) {
         let Some(next) = self.nodes.pop() else {
             return;
@@ -125,7 +125,7 @@ impl RecordsReply {
         }
     }
 
-    /// Takes all records of a tree node for which the sender has sent sums.
+    /// Compares all local records of a tree node with the sums that the requesting node has sent.
     fn read_summed(&mut self, known: &KnownRecords, sums: SetSums, read: RangeRead) {
         self.after = known.node.range(self.partition_bits).1;
         let entries = read.entries.len();
@@ -154,7 +154,7 @@ impl RecordsReply {
         }
     }
 
-    /// Adds a record that the sender does not have, unless it is purgeable or the sender's clock implies it.
+    /// Adds a record that the requesting node lacks, unless the record is purgeable or that node's clock covers it.
     fn add(&mut self, known: &KnownRecords, key: &StoredKey, record: Bytes) {
         if is_below_watermark(&self.gc_watermark, key, &record) {
             return;
@@ -167,7 +167,7 @@ impl RecordsReply {
         self.records.push((key.as_bytes().clone(), record));
     }
 
-    /// The reply. `origins_digest` changes when this node may have lost a record.
+    /// Builds the reply. `origins_digest` changes when this node may have lost a record.
     pub fn finish(self, origins_digest: u64) -> RecordsPulled {
         let through = match self.nodes.is_empty() {
             true => Bytes::new(),

@@ -11,11 +11,11 @@ use crate::time::{Moment, WallTime};
 /// The stats of one exchange.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ExchangeStats {
-    /// The time of the peer before it read its trees.
+    /// The peer's wall-clock time just before the peer read its Merkle trees.
     pub as_of: WallTime,
     /// Tree nodes whose records were compared.
     pub nodes: u64,
-    /// Local records below these tree nodes.
+    /// The number of local records below the compared tree nodes.
     pub compared: u64,
     /// Records that this node lacked.
     pub records: u64,
@@ -23,7 +23,7 @@ pub struct ExchangeStats {
     pub failed: u64,
     /// Leaves whose records could not be read.
     pub unread: u64,
-    /// Slices that were left out, since one of the two nodes still receives them in a rebalance.
+    /// Slices that were skipped, because a rebalance is still transferring them to this node or to the peer.
     pub deferred: u64,
 }
 
@@ -89,7 +89,7 @@ impl RepairSchedule {
             .collect();
     }
 
-    /// Lets one exchange with each peer begin without the interval.
+    /// Schedules one immediate exchange with each peer.
     pub fn hurry(&mut self) {
         self.at_once = self.peers.len();
     }
@@ -112,7 +112,7 @@ impl RepairSchedule {
         self.last
     }
 
-    /// The peer's time up to which this node has every record that the peer had.
+    /// The time, by the peer's clock, up to which this node has every record that the peer had.
     pub fn complete_as_of(&self, peer: NodeId) -> Option<WallTime> {
         self.peers.get(&peer)?.as_of
     }
@@ -168,7 +168,7 @@ impl RepairSchedule {
     }
 }
 
-/// Why an exchange is incomplete. A damaged disk keeps exchanges incomplete until its files are removed.
+/// Why an exchange is incomplete. Damaged files keep every exchange incomplete until the files are removed.
 fn fault(failed: u64, unread: u64) -> String {
     let advice = match unread {
         0 => "",

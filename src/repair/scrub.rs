@@ -1,4 +1,4 @@
-//! The scrub: it reads all records in repeated passes, and finds the corrupt and the purgeable ones.
+//! The scrub, which reads all records in repeated passes to find corrupt records and purgeable records.
 
 use std::collections::BTreeSet;
 
@@ -10,8 +10,8 @@ use crate::limits::{COUNTERS_KEPT_MAX, RANGE_BYTES_MAX};
 use crate::store::{Family, Range, RangeRead, StoredKey, successor};
 use crate::version::{Origin, Record};
 
-/// The size of a range under client load. A megabyte of small records occupies a core for milliseconds; on an idle node
-/// fewer, larger steps cost less.
+/// The bytes that the scrub reads per step under client load: a megabyte of small records would occupy a core for
+/// milliseconds. An idle node reads larger ranges, since fewer steps cost less.
 const SHORT_RANGE_BYTES: usize = 32 * 1024;
 
 /// A pass over all records of a node, range by range.
@@ -19,7 +19,7 @@ const SHORT_RANGE_BYTES: usize = 32 * 1024;
 pub struct Scrub {
     /// The last key that was read.
     after: Bytes,
-    /// Whether a range could not be read: the next ranges then end at partition boundaries.
+    /// Whether a range read has failed. After a failure, each range ends at a partition boundary.
     is_careful: bool,
 }
 
@@ -31,9 +31,9 @@ pub struct Scrubbed {
     pub corrupt: Vec<StoredKey>,
     /// Keys whose tombstone can be purged, or whose dedup ids can be pruned.
     pub purgeable: Vec<StoredKey>,
-    /// The origins that other records wait for: tombstones, and records with dedup ids or many counters.
+    /// The origins that must be closed before tombstones can be purged, or dedup ids and long histories pruned.
     pub awaited: BTreeSet<Origin>,
-    /// Whether it was the last range of the pass.
+    /// Whether the range was the last range of the pass.
     pub is_last: bool,
 }
 
@@ -76,7 +76,7 @@ impl Scrubbed {
 }
 
 impl Scrub {
-    /// A scrub whose first pass leaves out the partitions before this one.
+    /// A scrub whose first pass starts at `partition`.
     pub fn from_partition(partition: u16) -> Self {
         Self {
             after: Bytes::copy_from_slice(&partition.to_be_bytes()),
@@ -107,7 +107,7 @@ impl Scrub {
         first.map_or(0, u16::from_be_bytes)
     }
 
-    /// Takes a range. After the last range, the next pass begins.
+    /// Checks the records of one range read. After the last range, the next pass begins.
     pub fn read(&mut self, read: &RangeRead, gc_watermark: &SliceClocks) -> Scrubbed {
         let mut scrubbed = Scrubbed::default();
         for (key, record) in &read.entries {
@@ -122,8 +122,8 @@ impl Scrub {
         scrubbed
     }
 
-    /// Notes that the range can't be read. The following partitions are then read one by one, up to the unreadable
-    /// partition, which is skipped and returned.
+    /// Notes that a range read has failed. The scrub then reads one partition at a time until it reaches the unreadable
+    /// partition, skips that partition, and returns its number.
     pub fn failed(&mut self) -> Option<u16> {
         let left_out = self.is_careful.then(|| self.partition());
         if left_out.is_some() {

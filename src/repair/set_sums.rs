@@ -1,7 +1,7 @@
-//! Sums from which two nodes find the one record in which their leaves differ, however many records both have.
+//! Sums that let two nodes find a single differing record in a Merkle leaf, however many records the leaf has.
 //!
-//! After Minsky, Trachtenberg, Zippel: "Set Reconciliation with Nearly Optimal Communication Complexity" (IEEE
-//! Transactions on Information Theory, 2003), for one difference on each side, and with power sums.
+//! A variant of Minsky, Trachtenberg, Zippel: "Set Reconciliation with Nearly Optimal Communication Complexity" (IEEE
+//! Transactions on Information Theory, 2003), with power sums and one difference per side.
 
 use serde::{Deserialize, Serialize};
 
@@ -36,7 +36,7 @@ impl SetSums {
         sums
     }
 
-    /// A fingerprint as a [`Difference`] names it. Never 0, which stands for no fingerprint.
+    /// The form of a fingerprint in a [`Difference`]. Never 0, which stands for no fingerprint.
     pub fn residue(fingerprint: u64) -> u64 {
         (fingerprint % PRIME).max(1)
     }

@@ -1,4 +1,4 @@
-//! Cache of the newest records of recently used keys: it saves the read before a write.
+//! Cache of the newest records of recently used keys. The cache saves the disk read before a write.
 
 use std::collections::VecDeque;
 use std::hint::black_box;
@@ -15,19 +15,19 @@ use crate::version::{Digest, Record};
 /// Growing a table stalls the shard, so the cache has many small tables.
 const TABLES: usize = 256;
 
-/// The most used entries that the hand skips per insert. If all are used, it would otherwise scan millions.
+/// Limit on the used entries that the CLOCK hand skips per insert. Without the limit, one insert could scan millions.
 const SPARED_MAX: usize = 256;
 
 /// CLOCK cache (Corbató, "A Paging Experiment with the Multics System", 1968): the hand evicts the first
 /// record that was not used since its last pass.
 ///
-/// A full cache admits a record only when its key is requested again soon. Otherwise reads of a data set far larger
-/// than the cache would thrash it.
+/// A full cache admits a record only when its key is requested again soon. Without this rule, reads of a data set far
+/// larger than the cache would thrash the cache.
 #[derive(Debug)]
 pub(super) struct RecordCache {
     /// Entries by the seeded hash of their key. Two keys with one hash replace each other.
     tables: Vec<UnorderedMap<u64, CacheEntry>>,
-    /// The hash of each entry. The hand is at the front.
+    /// The CLOCK queue, with the hash of each entry. The hand is at the front.
     clock: VecDeque<u64>,
     seed: u64,
     refused: Seen,
@@ -88,7 +88,7 @@ impl RecordCache {
         self.evict();
     }
 
-    /// Empties the entry of a key. Its slot remains until the hand reaches it.
+    /// Empties the entry of a key. The entry's slot is freed when the CLOCK hand reaches it.
     pub(super) fn remove(&mut self, key: &StoredKey) {
         if let Some(removed) = self.find(key).map(std::mem::take) {
             self.bytes -= removed.cost() - CacheEntry::cost_of(0);
@@ -115,7 +115,7 @@ impl RecordCache {
         self.bytes + cost <= self.bytes_max || self.refused.again(hash, self.clock.len())
     }
 
-    /// Adds an entry as unused: one that is used only once is evicted at the hand's first pass.
+    /// Adds an entry marked as unused, so that the CLOCK hand evicts the entry unless it is read again.
     fn add(&mut self, hash: u64, key: &StoredKey, record: &Bytes) {
         let entry = self.tables[table_of(hash)].entry(hash).or_default();
         entry.set(key, record);

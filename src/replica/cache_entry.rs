@@ -4,23 +4,23 @@ use bytes::Bytes;
 
 use crate::store::StoredKey;
 
-/// A longer record is shared with requests: copies would cost more than they save.
+/// Records above this length are shared with requests rather than copied: copying would cost more than it saves.
 const COPIED_LEN_MAX: usize = 4096;
 
-/// Memory of an entry beyond its bytes: its slots in a table and a queue, both of which may be half empty.
+/// The memory overhead of an entry: its slots in the hash table and the CLOCK queue, which may both be half empty.
 const OVERHEAD: usize = 112;
 
-/// Key and record in one allocation that no request shares. A lookup then has one cache miss rather than several, and a
-/// request's memory is freed while it is still in the CPU cache.
+/// A key and its record, copied into one allocation. With one allocation a lookup has one CPU cache miss rather than
+/// several, and a request can free its own copy while that memory is still in the CPU cache.
 ///
 /// The default entry has no record for any key.
 #[derive(Debug, Default)]
 pub(super) struct CacheEntry {
-    /// The key, and the record unless it is shared.
+    /// The key, followed by the record unless the record is shared with requests.
     bytes: Box<[u8]>,
     shared: Option<Box<Bytes>>,
     key_len: u32,
-    /// Whether the entry was used since the hand last passed it.
+    /// Whether the entry was used since the CLOCK hand last passed the entry.
     pub(super) used: bool,
 }
 

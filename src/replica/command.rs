@@ -17,7 +17,7 @@ use crate::version::{Attributes, ConflictRule, Context, Dot, Issued, RequestId, 
 /// An action on one key. `A` is the handle of its sender.
 #[derive(Clone, Debug)]
 pub struct Command<A> {
-    /// The sender, which gets the reply.
+    /// The sender of the command, which gets the reply.
     pub requester: A,
     pub operation: OperationId,
     pub key: StoredKey,
@@ -25,7 +25,7 @@ pub struct Command<A> {
     pub rule: ConflictRule,
     /// The durability that the reply waits for.
     pub durability: Durability,
-    /// Set on a fallback: the owner that it stands in for, and stores a hint for.
+    /// Set if this replica acts as a fallback: the owner for which the replica stores the record and a hint.
     pub stands_in_for: Option<NodeId>,
     pub action: Action,
 }
@@ -35,23 +35,23 @@ pub struct Command<A> {
 pub enum Action {
     /// Applies a client's write: mints its dot and queues the record.
     Write(Box<ClientWrite>),
-    /// Merges another store's record; refused if the local one is corrupt.
+    /// Merges another replica's record. The merge is refused if the local record is corrupt.
     Merge(Bytes),
     /// Merges a record from an anti-entropy exchange, and drops the versions that the peer's clock proves obsolete.
     Exchange(Box<PulledRecord>),
-    /// If the record's history is at or below this clock: purges a tombstone, or prunes a live record's dedup ids.
+    /// Purges a tombstone, or prunes a live record's dedup ids, if this clock covers the record's history.
     Purge(Arc<SliceClock>),
     /// Rewrites the record from memory, since the copy on disk is corrupt. Fails if the record is not in memory.
     Rewrite,
-    /// Merges the state of enough other owners, which may also replace a corrupt record.
+    /// Merges the combined records of enough other owners. Unlike `Merge`, this action may replace a corrupt record.
     Repair(Bytes),
-    /// Returns the record, or `Same` if it has this summary.
+    /// Returns the record, or `Same` if the record has this summary.
     Read(Option<Summary>),
     /// Returns the record, with the sum of its Merkle leaf if both exist.
     ReadWithLeaf,
     /// Tells whether the replica has processed these dots of the key's slice.
     HasProcessed(Vec<Dot>),
-    /// Records that these owners have missed the record.
+    /// Stores a hint for each of these owners, which have missed the record.
     RecordHints(Vec<NodeId>),
     /// Updates the hints of a delivered record, unless the local record has changed since.
     Delivered(Box<Delivery>),
@@ -60,22 +60,22 @@ pub enum Action {
 /// A record pulled from another owner, with that owner's slice clock.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PulledRecord {
-    /// An empty record if the owner had none.
+    /// The owner's record; empty if the owner had no record of the key.
     pub record: Bytes,
-    /// The clock of the slice, from before the record was read.
+    /// The owner's slice clock, taken before the record was read.
     pub clock: Arc<SliceClock>,
 }
 
 /// The outcome of a delivery of a hinted record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Delivery {
-    /// The record; empty if there is none and only its hint is left, or if it is corrupt.
+    /// The delivered record; empty if the record is corrupt, or if only its hint is left.
     pub record: Bytes,
     /// The owners that have synced the record: their hints are removed.
     pub held_by: Vec<NodeId>,
-    /// On a fallback, the other owners: they get hints.
+    /// The owners that still lack the record. A fallback stores a hint for each.
     pub missed_by: Vec<NodeId>,
-    /// Whether this replica is a fallback: it removes the record once every owner has it.
+    /// Whether this replica is a fallback. A fallback removes the record once every owner has it.
     pub on_fallback: bool,
 }
 
@@ -95,7 +95,7 @@ impl<A> Command<A> {
         )
     }
 
-    /// The same command from another sender.
+    /// A copy of the command with another sender.
     pub fn from<B>(self, requester: B) -> Command<B> {
         Command {
             requester,
@@ -146,7 +146,7 @@ impl<A> Command<A> {
 }
 
 impl Action {
-    /// Merges a record; `repair` if it may replace a corrupt one.
+    /// The action for a put from another node. With `repair`, the record may replace a corrupt record.
     pub fn of_put(record: Bytes, repair: bool) -> Self {
         if repair {
             return Self::Repair(record);
@@ -160,18 +160,18 @@ impl Action {
 pub struct ClientWrite {
     /// The client's id for the write.
     pub request: RequestId,
-    /// True if the client or a forwarding node may have sent it before.
+    /// True if the client or a forwarding node may have sent the write before.
     pub repeated: bool,
     pub context: Context,
     /// The value; `None` for a delete.
     pub value: Option<(Bytes, Option<Box<Attributes>>)>,
     /// The most siblings that the write may leave.
     pub siblings_max: u32,
-    /// True if another owner has a live value. A bucket that refuses conflicts then refuses a blind put.
+    /// True if another owner has a live value, in which case a bucket that refuses conflicts refuses a blind put.
     pub key_exists: bool,
     /// The client's stamp, for last-writer-wins.
     pub issued: Option<Issued>,
-    /// The wall clock, for a write without a client's stamp.
+    /// The wall clock time, which stamps the write if the client has sent no stamp.
     pub now: WallTime,
 }
 
@@ -189,14 +189,14 @@ pub enum Effect<A> {
     Submit(Submission),
     /// Read a record from disk.
     Load {
-        /// Id of the load, which comes back with the record.
+        /// The id of the load; the store returns the id with the record.
         ticket: Ticket,
         key: StoredKey,
     },
-    /// A record is as durable as its bucket requires. Only sent if the replica is observed.
+    /// A record is as durable as its bucket requires. This effect is emitted only if the replica has observers.
     Accepted { key: StoredKey, record: Bytes },
-    /// A record was found corrupt: tell the coordinator of this shard before the replies. Writes in flight may
-    /// have counted it.
+    /// A record was found corrupt, and writes in flight may have counted the record towards their quorum. Tell this
+    /// shard's coordinator before passing on any replies.
     Lost(StoredKey),
     /// Reply to a command.
     Reply {
@@ -213,15 +213,15 @@ pub enum ReplicaReply {
     Prepared(Box<Prepared>),
     /// The client's write is refused; nothing was changed.
     Refused(Box<RequestError>),
-    /// The record is as durable as requested, or was not stored.
+    /// The outcome of storing a record; `Ok` once the record is as durable as requested.
     Stored(Result<(), ReplicaError>),
-    /// The record was read, or could not be.
+    /// The result of reading a record.
     Got(RecordReply),
     /// The record, and the sum of its Merkle leaf at the time of the read.
     GotWithLeaf(Bytes, LeafSum),
-    /// Before `Stored`: a last-writer-wins write or record has lost to a stored version with this stamp.
+    /// A last-writer-wins write or record has lost to a stored version with this stamp. `Stored` follows.
     Outranked(Stamp),
-    /// Whether the replica has processed all dots.
+    /// Whether the replica has processed all dots of [`Action::HasProcessed`].
     Processed(bool),
 }
 
@@ -236,7 +236,7 @@ impl RecordReply {
 }
 
 impl ReplicaReply {
-    /// The same reply from a store that has failed.
+    /// The reply that replaces this reply if the store has failed.
     pub(super) fn failed(&self, error: ReplicaError) -> Self {
         match self {
             Self::Got(_) | Self::GotWithLeaf(..) => Self::Got(RecordReply::Failed(error)),
@@ -253,8 +253,8 @@ impl ReplicaReply {
 pub struct Prepared {
     /// The whole encoded record.
     pub record: Bytes,
-    /// The dot of the write; `None` for a repeated write whose value was replaced, if only its id is
-    /// known.
+    /// The dot of the write. `None` for a retry of a write that was overwritten since, if only the write's request id
+    /// is still known.
     pub dot: Option<Dot>,
     /// The client's context after the write.
     pub context: Context,

@@ -1,12 +1,12 @@
-//! Excerpt of a record that fits one reply.
+//! The part of a large record that fits into one reply.
 
 use std::collections::BTreeMap;
 
 use crate::message::client::Sibling;
 use crate::version::{Context, History, Origin, Record, Value, Version};
 
-/// As many live values as fit, and a context that covers no other live value, so that a put with it
-/// replaces no omitted value.
+/// As many live values of a record as fit into one reply. The excerpt's context covers no omitted value, so a put with
+/// that context replaces only the values that the client has seen.
 #[derive(Debug)]
 pub(crate) struct Excerpt {
     pub(crate) values: Vec<Sibling>,
@@ -14,7 +14,7 @@ pub(crate) struct Excerpt {
 }
 
 impl Excerpt {
-    /// The first values of a record, up to `bytes_max` together, but at least one.
+    /// Takes the first values of a record, up to `bytes_max` in total, but at least one value.
     pub(crate) fn of(record: &Record, bytes_max: usize) -> Self {
         let versions = record.versions();
         let mut bytes = 0;

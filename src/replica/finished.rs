@@ -1,4 +1,4 @@
-//! Finished requests of a shard: a retry gets its first dot and stamp.
+//! The recently finished writes of a shard, so that a retry gets the dot and stamp of the first attempt.
 
 use std::collections::VecDeque;
 
@@ -9,11 +9,11 @@ use crate::store::StoredKey;
 use crate::util::UnorderedMap;
 use crate::version::{Dot, RequestId, Stamp};
 
-/// A request id and a seeded hash of its key. A stored key would be freed long after its last use, which is slow.
+/// A request id and a seeded hash of its key. The key itself is not kept: freeing long-unused memory is slow.
 type Name = (RequestId, u64);
 
-/// The most recent requests and their dots, evicted oldest first. The key is part of the name: if a client reuses an id
-/// for another key by mistake, the second write must not be taken for a retry.
+/// The most recent requests and their dots, evicted oldest first. A request is identified by its id and key: if a
+/// client reuses an id for another key by mistake, the second write must not be taken for a retry.
 #[derive(Debug)]
 pub(super) struct FinishedRequests {
     writes: UnorderedMap<Name, (Dot, Stamp)>,

@@ -1,4 +1,4 @@
-//! Adds hints to write batches, and dirty slices in place of hints over the quota.
+//! Adds hints to write batches. Once the hint quota is used up, marks slices as dirty instead.
 
 use std::sync::Arc;
 
@@ -46,13 +46,13 @@ impl HintWriter {
         }
     }
 
-    /// Whether the quota lets this replica be a fallback for an owner: without a hint the record would never reach it.
+    /// Whether the hint quota lets this replica be an owner's fallback. A fallback needs a hint to deliver the record.
     pub(super) fn may_stand_in(&self, owner: NodeId, key: &StoredKey) -> bool {
         let bytes = hint(owner, key).len() + hint_value(self.now).len();
         self.counted.is_none() || self.quota.has(owner, bytes)
     }
 
-    /// Adds a change to a batch.
+    /// Adds a change of a record's hints to a write batch.
     pub(super) fn change(&mut self, change: &HintChange<'_>, key: &StoredKey, batch: &mut Batch) {
         if !failpoints::is_planted(PlantedBug::ForgetAHint) {
             for owner in change.missed_by {
@@ -67,8 +67,8 @@ impl HintWriter {
         }
     }
 
-    /// Adds the hint for an owner, or a dirty slice if the quota is used up. A fallback's record always gets its hint:
-    /// only owners take part in anti-entropy, so nothing else would deliver the record.
+    /// Adds a hint for an owner, or marks the slice as dirty if the quota is used up. A fallback always stores the
+    /// hint: only owners take part in anti-entropy, so nothing else would deliver the fallback's record.
     pub(super) fn record(
         &mut self,
         owner: NodeId,

@@ -5,9 +5,9 @@
 //!   burst 2: small small small … LARGE        → the remaining large reads wait again
 //! ```
 //!
-//! A burst reads a few megabytes of large records. Further reads of keys that are known to be large wait for the next
-//! burst, after the commands that have arrived by then. So a thousand reads of one large record delay a small read only
-//! by the time that a few megabytes take.
+//! One burst of commands reads at most a few megabytes of large records. Further reads of records known to be large
+//! wait for the next burst, and run after that burst's other commands. Even a thousand reads of one large record thus
+//! delay a small read only by the time needed to read a few megabytes.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -37,20 +37,20 @@ impl<A> Default for LargeReads<A> {
 }
 
 impl<A> LargeReads<A> {
-    /// Counts a record that was found and is being used.
+    /// Notes the length of a record that a command has read, and charges a large record to the current burst.
     pub(super) fn found(&mut self, key: &StoredKey, len: usize) {
         if len < LARGE_RECORD_LEN {
             return;
         }
         self.spent += len;
         if self.known.len() >= LARGE_KEYS_MAX {
-            // Each key is added again after its next read.
+            // A large key is added again at its next read.
             self.known.clear();
         }
         self.known.insert(key.clone(), len);
     }
 
-    /// Returns the length of the key's record if its read has to wait. Costs two comparisons while no
+    /// Returns the length of the key's record if its read has to wait. The check costs only two comparisons while no
     /// large record is read.
     pub(super) fn has_to_wait(&self, key: &StoredKey) -> Option<usize> {
         let free = self.spent < BURST_LARGE_BYTES && self.waiting.is_empty();
@@ -70,7 +70,7 @@ impl<A> LargeReads<A> {
         Ok(())
     }
 
-    /// The next queued read, while the burst has capacity for it.
+    /// The next queued read, if the current burst may still read large records.
     pub(super) fn next(&mut self) -> Option<Command<A>> {
         if self.spent >= BURST_LARGE_BYTES {
             return None;

@@ -7,14 +7,14 @@ use crate::failpoints::{self, PlantedBug};
 use crate::limits::{LOADS_MAX, QUEUED_PER_KEY_MAX};
 use crate::store::{StoredKey, Ticket};
 
-/// Loads in progress. Commands for one key keep their order: they queue while its record is loaded.
+/// Loads in progress. Commands for a key queue in order while the key's record is being loaded.
 #[derive(Debug)]
 pub(super) struct Loads<A> {
     queues: BTreeMap<StoredKey, VecDeque<Command<A>>>,
     keys: BTreeMap<Ticket, StoredKey>,
 }
 
-/// Error: too many commands or records wait. The command was not queued.
+/// The error when too many commands or loads are waiting. The command was not queued.
 pub(super) struct LoadsFull<A>(pub(super) Command<A>);
 
 impl<A> Default for Loads<A> {

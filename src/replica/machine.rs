@@ -1,7 +1,7 @@
-//! The replica of one shard: commands and completions in, effects out.
+//! The replica of one shard: a state machine that turns commands and store completions into effects.
 //!
-//! It finds the record of each command, in memory or on disk, lets the policy decide, and passes records
-//! to be written to the pipeline.
+//! For each command, the replica finds the record in memory or on disk, asks `Policy` for a decision, and passes any
+//! changed record to the write pipeline.
 
 use std::sync::Arc;
 
@@ -35,14 +35,14 @@ pub struct Replica<A> {
     pipeline: Pipeline<A>,
     loads: Loads<A>,
     read_peeks: Peeks,
-    /// Separate from reads: a Bloom filter answers the peek for a new key even while the peeks of reads all miss.
+    /// Writes track their peeks separately: a Bloom filter answers the peek for a new key even if all read peeks miss.
     write_peeks: Peeks,
     large_reads: LargeReads<A>,
     failed: Option<StoreError>,
 }
 
 impl<A: Clone> Replica<A> {
-    /// A replica with no state except its store. `cache_bytes` is the size of its record cache.
+    /// Creates an empty replica; its records are in the store. `cache_bytes` is the size of the record cache.
     pub fn new(
         shard: ShardId,
         secret: ContextSecret,
@@ -71,8 +71,8 @@ impl<A: Clone> Replica<A> {
         self.pipeline.clocks.of(slice)
     }
 
-    /// Joins a peer's clocks, once all its records of these slices are merged. Does nothing if the shard has drawn a
-    /// new origin since, because it may have lost one of those records. [`Self::flush`] has to follow.
+    /// Joins a peer's slice clocks after all of the peer's records in those slices are merged; call [`Self::flush`]
+    /// next. Does nothing if the shard has drawn a new origin since, as it may have lost a merged record.
     pub fn join_clocks(
         &mut self,
         origin: Origin,
@@ -90,7 +90,7 @@ impl<A: Clone> Replica<A> {
         nodes.map(|node| self.pipeline.trees.sum(*node)).collect()
     }
 
-    /// Reports each committed record from now on.
+    /// Makes the replica report each committed record to observers.
     #[must_use]
     pub fn observed(mut self) -> Self {
         self.pipeline.observe();
@@ -107,19 +107,19 @@ impl<A: Clone> Replica<A> {
         self.policy.disk = disk;
     }
 
-    /// The GC watermark of each slice. The caller updates it before each burst.
+    /// The GC watermark of each slice. The caller updates the watermarks before each burst of commands.
     pub fn gc_watermark_mut(&mut self) -> &mut Arc<SliceClocks> {
         self.pipeline.clocks.gc_watermark_mut()
     }
 
-    /// Removes dirty slices that their owner has repaired since. [`Self::flush`] has to follow.
+    /// Removes the dirty slices that their owner has repaired. The caller must call [`Self::flush`] next.
     pub fn remove_dirty_slices(&mut self, marks: &[DirtySlice], effects: &mut Vec<Effect<A>>) {
         if self.failed.is_none() {
             self.pipeline.remove_dirty_slices(marks, effects);
         }
     }
 
-    /// The origin of its next dot.
+    /// The origin of the replica's next dot.
     pub fn origin(&self) -> Origin {
         self.policy.origin()
     }
@@ -139,17 +139,17 @@ impl<A: Clone> Replica<A> {
         }
     }
 
-    /// Continues from the counters of an earlier incarnation.
+    /// Takes over the stats counters of the replica that ran before a restart.
     pub fn count_on(&mut self, earlier: ReplicaCounters) {
         self.policy.counters += earlier;
     }
 
-    /// The failure of its store, if it has failed.
+    /// The store's error, if the store has failed.
     pub fn failure(&self) -> Option<&StoreError> {
         self.failed.as_ref()
     }
 
-    /// A ticket that was never used before, in this incarnation or an earlier one.
+    /// A ticket that was never used before, not even before a restart of the replica.
     pub fn ticket(&mut self) -> Ticket {
         self.pipeline.ticket()
     }
@@ -164,7 +164,7 @@ impl<A: Clone> Replica<A> {
         self.pipeline.prefetch(commands);
     }
 
-    /// Executes a command, now or once its record is loaded. [`Self::flush`] has to follow the last
+    /// Executes a command, now or once its record is loaded. The caller must call [`Self::flush`] after the last
     /// command of a burst.
     pub fn execute(
         &mut self,
@@ -178,14 +178,14 @@ impl<A: Clone> Replica<A> {
             return effects.push(command.reply(command.failure(error)));
         }
         if let Action::RecordHints(owners) = &command.action {
-            // Exempt from backpressure: without the hint the owners stay stale.
+            // Hints are exempt from backpressure: without a hint, the owners would stay stale.
             self.policy.counters.hints += owners.len() as u64;
             let change = HintChange {
                 missed_by: owners,
                 on_fallback: command.stands_in_for.is_some(),
                 ..HintChange::default()
             };
-            // The record stays.
+            // Only the hints change; the record is not replaced.
             let replaced = Replaced::Nothing;
             return self
                 .pipeline
@@ -214,8 +214,8 @@ impl<A: Clone> Replica<A> {
         self.begin(command, store, entropy, effects);
     }
 
-    /// Whether memory shows that a read's summary matches a committed record. Such a read needs no load, and skips the
-    /// queue of large reads.
+    /// Whether memory alone shows that a digest read's summary matches the committed record. A matching read needs no
+    /// load from disk, and skips the queue of large reads.
     fn is_same(&mut self, command: &Command<A>) -> bool {
         matches!(&command.action, Action::Read(Some(summary)) if self.pipeline.has_written(&command.key, summary))
     }
@@ -226,14 +226,14 @@ impl<A: Clone> Replica<A> {
         }
     }
 
-    /// Whether reads of large records wait for the next burst. [`Self::resume`] has to be called in that
-    /// burst, after the commands that have arrived in the meantime.
+    /// Whether reads of large records wait for the next burst. The caller must call [`Self::resume`] in the next burst,
+    /// after the newly arrived commands.
     pub fn has_postponed(&self) -> bool {
         self.large_reads.are_waiting()
     }
 
-    /// Executes the waiting reads that fit the burst, and at least one: other large records may fill
-    /// every burst.
+    /// Executes the postponed reads of large records that fit into this burst. At least one read is executed, since
+    /// other large records could otherwise fill every burst and starve the queue.
     pub fn resume(
         &mut self,
         store: &dyn ReplicaStore,
@@ -273,7 +273,7 @@ impl<A: Clone> Replica<A> {
     }
 
     fn peek(&mut self, command: &Command<A>, store: &dyn ReplicaStore) -> Result<Peek, StoreError> {
-        // A handoff ends by checking the record that it has just read.
+        // `Delivered` counts as a read: it checks a record that the handoff has just read.
         let peeks = match command.is_read() || matches!(command.action, Action::Delivered(_)) {
             true => &mut self.read_peeks,
             false => &mut self.write_peeks,
@@ -345,16 +345,15 @@ impl<A: Clone> Replica<A> {
         let Some((key, commands)) = self.loads.end(ticket) else {
             return;
         };
-        // Check once for all commands: a large record may have a thousand readers.
+        // Verify the checksum once for all commands: a large record may have a thousand readers.
         let stored = match value {
             Ok(Some(record)) => Found::checked(record),
             Ok(None) => Found::Nothing,
-            // A record that the store can't read counts as corrupt: the state of enough other owners
-            // replaces it.
+            // A record that the store can't read counts as corrupt, and is repaired from the other owners.
             Err(_) => Found::Corrupt,
         };
         for command in commands {
-            // An earlier command of the queue may have written.
+            // An earlier command in the queue may have changed the record.
             match self.pipeline.queued(&key) {
                 Some(queued) => self.run(&command, queued, entropy, effects),
                 None => self.run_on_stored(&command, stored.clone(), entropy, effects),
@@ -362,7 +361,7 @@ impl<A: Clone> Replica<A> {
         }
     }
 
-    /// Runs a command on the stored record. Only a read offers the record to the cache: a write usually replaces it.
+    /// Runs a command on the stored record. Only reads cache the record, since a write usually replaces it.
     fn run_on_stored(
         &mut self,
         command: &Command<A>,
@@ -387,8 +386,8 @@ impl<A: Clone> Replica<A> {
         }
     }
 
-    /// Resets the slice clock and draws a new origin if a removed record has dots of the origin or the clock. Otherwise
-    /// a later record of the key would claim to cover those dots, and so would the clock once this node owns the slice.
+    /// Resets the slice clock and draws a new origin if a removed record shares dots with the shard's origin or clock.
+    /// Without the reset, the key's next record would falsely cover those dots, as would the clock of a future owner.
     fn release(
         &mut self,
         command: &Command<A>,
@@ -422,7 +421,7 @@ impl<A: Clone> Replica<A> {
         let origin = self.policy.origin();
         if self.policy.forgets(&command.key, &found, entropy) {
             effects.push(Effect::Lost(command.key.clone()));
-            // With its old sum, the leaf would appear equal to the other owners' leaves.
+            // Update the Merkle leaf: with its old sum, anti-entropy would not notice the lost record.
             self.pipeline
                 .trees
                 .replace(&command.key, Replaced::Unreadable, None);
@@ -443,8 +442,8 @@ impl<A: Clone> Replica<A> {
             }
             Decision::Store(record) => {
                 if is_corrupt && !failpoints::is_planted(PlantedBug::ClaimForgottenDots) {
-                    // An exchange may have ended since the corruption was found, so the clock may cover the lost dots
-                    // again.
+                    // An anti-entropy exchange may have ended since the corruption was found, so the slice clock may
+                    // cover the lost dots again.
                     let origin = self.policy.origin();
                     self.policy.renew_origin(entropy);
                     self.lose(command, origin, effects);
@@ -472,7 +471,7 @@ impl<A: Clone> Replica<A> {
                 effects.push(command.reply(ReplicaReply::Prepared(prepared)));
                 let change = Some(Change { replaced, record });
                 self.pipeline.store(command, change, effects);
-                // Only after the record is in the batch: an earlier batch may have been submitted meanwhile.
+                // Add the dot to the clocks only now: an earlier batch without the record may have been submitted.
                 minted
                     .into_iter()
                     .for_each(|dot| self.pipeline.clocks.minted(dot));

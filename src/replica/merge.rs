@@ -1,7 +1,7 @@
 //! Merges a record from another replica into the local record, using the slice clocks of both sides.
 //!
-//! A slice clock proves a write obsolete even after the record that replaced it is purged: the clock's owner has
-//! processed the dot and no longer holds the version (REPLICATION.md, section 5).
+//! A slice clock proves a write obsolete even after the record that replaced it is purged: an owner that has processed
+//! a write's dot but lacks its version must have seen the version replaced (REPLICATION.md, section 5).
 
 use bytes::Bytes;
 
@@ -15,8 +15,8 @@ use crate::version::{ConflictRule, Dot, Losses, Record, RecordError};
 pub(super) struct Processed<'a>(Option<(&'a Clocks, SliceId)>);
 
 impl<'a> Processed<'a> {
-    /// For the key of a command. A fallback removes its records after handoff, so it can't tell an obsolete write from
-    /// a delivered one.
+    /// The processed dots for the slice of a command's key. Empty on a fallback: a fallback removes its records after
+    /// handoff, so it can't tell an obsolete write from a delivered write.
     pub(super) fn of<A>(command: &Command<A>, clocks: &'a Clocks) -> Self {
         let is_owner = command.stands_in_for.is_none();
         Self(is_owner.then(|| (clocks, command.key.slice())))
@@ -38,8 +38,8 @@ impl<'a> Processed<'a> {
             .is_some_and(|(clocks, _)| clocks.is_at_watermark(slice, dot))
     }
 
-    /// Whether every attempt of the write with this dot has ended and is known here. The GC watermark proves this,
-    /// unless this store has lost a record since.
+    /// Whether every attempt of the write with this dot has ended and is known to this replica. A dot at or below the
+    /// GC watermark qualifies, unless this store has since lost a record of the slice.
     pub(super) fn has_ended(&self, dot: Dot) -> bool {
         let is_at_watermark = self
             .0
@@ -48,14 +48,14 @@ impl<'a> Processed<'a> {
             || failpoints::is_planted(PlantedBug::DropDedupIdsAtOnce)
     }
 
-    /// Whether a counter was pruned from a record: its dot was processed, and the record does not name its origin.
+    /// Whether a dot's counter was pruned from the record: the dot was processed, but the record lacks its origin.
     pub(super) fn has_taken(&self, record: &Record, dot: Dot) -> bool {
         !record.history().knows(dot.origin) && self.covers(dot)
     }
 }
 
-/// Merges a record. `theirs` is the sending peer's clock; `settle` is called with the result and the incoming record.
-/// Returns `None` if the whole record is obsolete, so that nothing is stored.
+/// Merges an incoming record into the local record. Returns `None` if the whole record is obsolete and is not stored.
+/// `theirs` is the sending peer's slice clock; `settle` is called with the merged record and the incoming record.
 pub(super) fn merge(
     rule: ConflictRule,
     local: Option<&Bytes>,
@@ -73,7 +73,7 @@ pub(super) fn merge(
     }
     let mut record = local.map_or_else(|| Ok(Record::new()), Record::decode_unchecked)?;
     let mut other = Record::decode(incoming)?;
-    // Before either side drops a version.
+    // Compare the records before either record drops a version.
     let (replaces_ours, replaces_theirs) = (other.replaces(&record), record.replaces(&other));
     let is_stale = other.drop_obsolete(&record, |dot| {
         proves_obsolete(|dot| ours.covers(dot), dot, replaces_ours)
@@ -105,8 +105,8 @@ pub(super) fn merge(
 
 /// Whether the clock of an owner that lacks a version proves the version obsolete.
 ///
-/// A closed origin also covers writes that no owner received. An owner that still has the value such a write replaces
-/// can't have processed the write: without its version, its history would erase that value (decision 69).
+/// The clock of a closed origin also covers writes that no owner received. An owner that still has the value replaced
+/// by such a write has not processed the write; dropping the write's version would lose both values (decision 69).
 fn proves_obsolete(covers: impl Fn(Dot) -> bool, dot: Dot, replaces_a_value: bool) -> bool {
     let is_closed = || {
         covers(Dot {

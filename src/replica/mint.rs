@@ -5,8 +5,8 @@ use crate::failpoints::{self, PlantedBug};
 use crate::node::ShardId;
 use crate::version::{ContextError, Dot, History, Origin};
 
-/// The shard's origin and its counter. The counter lives in memory only, so an origin ends with its
-/// incarnation.
+/// The shard's origin and its counter. The counter lives in memory only, so every restart of the shard draws a new
+/// origin.
 #[derive(Debug)]
 pub(super) struct Mint {
     origin: Origin,

@@ -10,8 +10,8 @@
 //!   fills write batches.
 //! - `loads` keeps commands in order while their record is loaded from disk.
 //!
-//! A shard that may have lost a record with one of its dots draws a new origin before its next dot (REPLICATION.md,
-//! section 1).
+//! If a shard may have lost a record with a dot that the shard minted, the shard draws a new origin before minting
+//! again (REPLICATION.md, section 1).
 
 mod cache;
 mod cache_entry;

@@ -28,7 +28,7 @@ impl Overlay {
         self.records.get(key)
     }
 
-    /// Returns the ticket of the record that it replaces.
+    /// Adds a key's newest record. Returns the ticket of the uncommitted record that the new record replaces.
     pub(super) fn insert(
         &mut self,
         key: StoredKey,
@@ -39,7 +39,7 @@ impl Overlay {
         older.map(|older| older.ticket)
     }
 
-    /// Removes the record of a committed batch, unless a newer one has replaced it.
+    /// Removes the record of a committed batch, unless a newer record has replaced it.
     pub(super) fn written(&mut self, key: &StoredKey, ticket: Ticket) {
         if let Some(newer) = self
             .records

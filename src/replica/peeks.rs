@@ -1,15 +1,15 @@
-//! Whether a command should look into the store's memory before it goes to the disk.
+//! Decides whether a command peeks (looks for its record in the store's memory) before loading the record from disk.
 //!
-//! A failed peek has searched the Bloom filters and an index, and the load then searches them again. With data far
+//! A failed peek is wasted work: the load from disk searches the same Bloom filters and index again. With data far
 //! larger than the caches, nearly all peeks fail.
 
-/// Peeks are skipped once this many failures are not offset by successes.
+/// Peeks are skipped once this many failed peeks have not been offset by successful peeks.
 const DEBT_MAX: u8 = 64;
 
-/// The failures that one success offsets: peeks continue while a quarter of them succeed.
+/// The number of failed peeks that one successful peek offsets: peeking continues while a quarter of peeks succeed.
 const SUCCESS_WORTH: u8 = 3;
 
-/// The number of peeks skipped before one tests whether the caches hit again.
+/// The number of peeks that are skipped before a trial peek tests whether the store's caches hit again.
 const SKIPPED: u8 = 32;
 
 /// The outcomes of the last peeks.

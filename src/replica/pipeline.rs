@@ -1,10 +1,10 @@
-//! Write pipeline: it alone decides which records go into a write batch.
+//! Write pipeline: the only code that puts records into write batches.
 //!
 //! ```text
 //!   store ─► overlay, cache, open batch ─► submitted batches ─► committed: observers, replies
 //! ```
 //!
-//! Anything that has to be written together with a record enters in [`Pipeline::store`].
+//! [`Pipeline::store`] adds everything that must be written atomically with a record.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,7 +31,7 @@ use crate::store::{
 use crate::time::WallTime;
 use crate::version::{Origin, Record};
 
-/// Leaves enough numbers to count up from a random start for as long as any process runs.
+/// Tickets count up from a random start; these spare high bits keep them from overflowing in any process lifetime.
 const TICKET_HEADROOM_BITS: u32 = 16;
 
 #[derive(Debug)]
@@ -47,23 +47,23 @@ pub(super) struct Pipeline<A> {
     /// The slice clocks: the dots processed in each slice.
     pub(super) clocks: Clocks,
     open: Option<OpenBatch>,
-    /// The open batch and the submitted ones.
+    /// The open batch, and the submitted batches that are not yet committed.
     batches: BTreeMap<Ticket, Committing<A>>,
-    /// Bytes of records in these batches.
+    /// The bytes of the records in `batches`.
     unwritten_bytes: usize,
     next_ticket: u64,
     /// True if committed records are reported to observers.
     observed: bool,
 }
 
-/// A record that is written in place of another.
+/// A new record, and the record that it replaces.
 #[derive(Debug)]
 pub(super) struct Change {
     pub(super) replaced: Replaced,
     pub(super) record: Bytes,
 }
 
-/// A batch that still takes records of its durability.
+/// The batch that is still being filled. All its records have the same durability.
 #[derive(Debug)]
 struct OpenBatch {
     ticket: Ticket,
@@ -79,8 +79,8 @@ struct Committing<A> {
     is_synced: bool,
     bytes: usize,
     replies: Vec<(A, OperationId, ReplicaReply)>,
-    /// Records for observers. The overlay can't provide them: it drops a record when its key is written
-    /// again.
+    /// Records for observers. The overlay can't provide these records, because the overlay drops a record when its key
+    /// is written again.
     observed: Vec<(StoredKey, Bytes)>,
 }
 
@@ -98,7 +98,7 @@ impl<A> Default for Committing<A> {
 }
 
 impl<A> Committing<A> {
-    /// Adds a record for observers, or replaces an older one of its key.
+    /// Adds a record for observers, or replaces an older record of the same key.
     fn observe(&mut self, key: &StoredKey, record: &Bytes, replaces: bool) {
         let mut observed = self.observed.iter_mut().rev();
         match observed.find(|(known, _)| replaces && known == key) {
@@ -121,13 +121,13 @@ impl<A: Clone> Pipeline<A> {
             open: None,
             batches: BTreeMap::new(),
             unwritten_bytes: 0,
-            // Tickets from before a restart may still complete, so none of them may be reused.
+            // Start at a random ticket: batches from before a restart may still complete under their old tickets.
             next_ticket: entropy.next_u64() >> TICKET_HEADROOM_BITS,
             observed: false,
         }
     }
 
-    /// Reports each committed record from now on.
+    /// Makes the pipeline report each committed record to observers.
     pub(super) fn observe(&mut self) {
         self.observed = true;
     }
@@ -147,7 +147,7 @@ impl<A: Clone> Pipeline<A> {
         self.hints.refused
     }
 
-    /// A ticket that was never used before, in this incarnation or an earlier one.
+    /// A ticket that was never used before, not even before a restart of the replica.
     pub(super) fn ticket(&mut self) -> Ticket {
         self.next_ticket += 1;
         Ticket(self.next_ticket)
@@ -158,12 +158,12 @@ impl<A: Clone> Pipeline<A> {
         self.overlay.len()
     }
 
-    /// Whether too many bytes are not committed.
+    /// Whether the uncommitted records exceed the byte limit.
     pub(super) fn is_full(&self) -> bool {
         self.unwritten_bytes > UNWRITTEN_BYTES_MAX
     }
 
-    /// The uncommitted state of a key, which hides the one in the store.
+    /// The uncommitted state of a key, which takes precedence over the key's state in the store.
     pub(super) fn queued(&self, key: &StoredKey) -> Option<Found> {
         if failpoints::is_planted(PlantedBug::SkipTheOverlay) {
             return None;
@@ -188,7 +188,7 @@ impl<A: Clone> Pipeline<A> {
         queued.or_else(|| self.cache.get(key).map(Found::Record))
     }
 
-    /// Whether memory shows that the record of a key is written, and has this summary.
+    /// Whether memory shows that the record of a key is committed and has this summary.
     pub(super) fn has_written(&mut self, key: &StoredKey, summary: &Summary) -> bool {
         self.overlay.get(key).is_none()
             && (summary.has_leaf(self.trees.leaf_sum(key))
@@ -200,8 +200,8 @@ impl<A: Clone> Pipeline<A> {
         self.cache.insert(key, record);
     }
 
-    /// Queues a record if it has changed, and its hint if this is a fallback. Replies once both are as
-    /// durable as the command requires.
+    /// Queues a record if it has changed; a fallback also queues a hint. Replies once record and hint are as durable as
+    /// the command requires.
     pub(super) fn store(
         &mut self,
         command: &Command<A>,
@@ -240,8 +240,8 @@ impl<A: Clone> Pipeline<A> {
         }
     }
 
-    /// Changes the hints of a record, and replies once the change is written. No client waits for it, so it causes no
-    /// sync. A hint refers to the key's current record, not to one version.
+    /// Changes the hints of a record, and replies once the change is written. The change triggers no sync, since no
+    /// client waits. A hint refers to the key's current record, not to one version.
     pub(super) fn change_hints(
         &mut self,
         command: &Command<A>,
@@ -251,11 +251,11 @@ impl<A: Clone> Pipeline<A> {
     ) {
         let (key, stored) = (&command.key, ReplicaReply::Stored(Ok(())));
         if change.removes_record && self.overlay.get(key).is_some() {
-            // The key was written again meanwhile, and the new write's hint is the same entry.
+            // Keep the record and its hint: the key was written again, and the new write uses the same hint entry.
             return effects.push(command.reply(stored));
         }
         let durability = match change.missed_by {
-            // A hint that reappears after a power cut only repeats a delivery.
+            // Removing a hint needs no sync: a hint that reappears after a power cut only repeats a delivery.
             [] => Durability::Buffered,
             _ => Durability::SyncLater,
         };
@@ -299,7 +299,7 @@ impl<A: Clone> Pipeline<A> {
         committing.keys.push(key.clone());
         self.trees.replace(key, replaced, None);
         self.overlay.insert(key.clone(), None, ticket);
-        // Otherwise an equal record that arrives later would count as committed.
+        // If the record stayed cached, an equal record that arrives later would count as committed.
         self.cache.remove(key);
     }
 
@@ -318,7 +318,7 @@ impl<A: Clone> Pipeline<A> {
         }
     }
 
-    /// Joins a peer's clocks, once all earlier batches are written. Sends no reply.
+    /// Joins a peer's slice clocks into the local clocks, once all earlier batches are written. Sends no reply.
     pub(super) fn join_clocks(
         &mut self,
         clocks: &[(SliceId, Arc<SliceClock>)],
@@ -344,7 +344,7 @@ impl<A: Clone> Pipeline<A> {
         let older = self
             .overlay
             .insert(key.clone(), Some(record.clone()), ticket);
-        // Insert now: the read before the write has just brought the entry into the CPU cache.
+        // Insert into the overlay now, while the preceding read still has the entry in the CPU cache.
         match failpoints::is_planted(PlantedBug::SkipTheOverlay) {
             false => self.cache.insert(key, &record),
             true => self.cache.remove(key),
@@ -369,8 +369,8 @@ impl<A: Clone> Pipeline<A> {
         self.unwritten_bytes = self.unwritten_bytes + added - replaced;
     }
 
-    /// The open batch of this durability. A batch of another durability is submitted first, so that
-    /// batches keep the order of the commands.
+    /// The open batch of this durability. An open batch of another durability is submitted first, so that batches keep
+    /// the order of the commands.
     fn batch_for(&mut self, durability: Durability, effects: &mut Vec<Effect<A>>) -> Ticket {
         if let Some(open) = &self.open {
             if open.durability == durability {
@@ -428,7 +428,7 @@ impl<A: Clone> Pipeline<A> {
         }));
     }
 
-    /// Handles the commit of a batch. Returns the keys that it has written.
+    /// Handles the commit of a batch. Returns the keys that the batch has written.
     pub(super) fn committed(
         &mut self,
         ticket: Ticket,
@@ -461,8 +461,7 @@ impl<A: Clone> Pipeline<A> {
         batch.keys
     }
 
-    /// Drops all queued records, since the store has failed: none of them was acknowledged, and none
-    /// will be.
+    /// Drops all queued records, since the store has failed: no queued record was or will be acknowledged.
     pub(super) fn fail(&mut self, error: &StoreError, effects: &mut Vec<Effect<A>>) {
         self.open = None;
         self.unwritten_bytes = 0;

@@ -1,5 +1,5 @@
-//! Decisions on commands: the result of a read, merge, repair or write for a record. Batches are handled
-//! elsewhere.
+//! Decides the result of a read, merge, repair or write, given the current record of the key. The write pipeline, not
+//! the policy, builds the batches.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -40,7 +40,7 @@ pub(super) enum Found {
 }
 
 impl Found {
-    /// A record from the store, unless its checksum is wrong.
+    /// The lookup result for a record from the store; `Corrupt` if the record's checksum is wrong.
     pub(super) fn checked(record: Bytes) -> Self {
         match Record::check(&record) {
             Ok(_) => Self::Record(record),
@@ -73,38 +73,38 @@ pub(super) enum Decision<'a> {
     ReplyOnceDurable(ReplicaReply),
     /// Store the record.
     Store(Bytes),
-    /// Reply once the local record is as durable as the command requires: the merge has not changed it.
+    /// The merge has not changed the record: reply once the record is as durable as the command requires.
     Keep,
-    /// Reply with the minted write, then store its record.
+    /// Reply with `Prepared` for the newly minted write, then store the write's record.
     Write(Box<Prepared>),
-    /// Change the hints of the delivered record, or remove it.
+    /// Change the hints of the delivered record, or remove the record.
     ChangeHints(HintChange<'a>),
     /// Purge the tombstone: the slice clocks of all owners cover its history.
     Purge,
 }
 
 impl Decision<'_> {
-    /// Whether a record is written.
+    /// Whether the decision writes a record.
     pub(super) fn writes(&self) -> bool {
         matches!(self, Self::Store(_) | Self::Keep | Self::Write(_))
     }
 }
 
-/// State for decisions: the source of dots, and earlier requests.
+/// The state that decisions on commands need: the source of dots, and the recently finished requests.
 #[derive(Debug)]
 pub(super) struct Policy {
     shard: ShardId,
     secret: ContextSecret,
     mint: Mint,
     finished: FinishedRequests,
-    /// Keys that were found corrupt and not written since: each has cost one origin.
+    /// Keys that were found corrupt and not written since. The shard has already drawn a new origin for each.
     corrupt_keys: BTreeSet<StoredKey>,
     pub(super) pruning: Pruning,
     /// Bytes of records that this burst has sent in replies.
     read_bytes: usize,
     pub(super) counters: ReplicaCounters,
     pub(super) disk: Option<DiskUsage>,
-    /// The stamp that outranked the write or record of the last decision.
+    /// The newer stamp to which the write or merged record of the last decision has lost, if any.
     pub(super) outranked: Option<Stamp>,
 }
 
@@ -136,12 +136,12 @@ impl Policy {
         self.read_bytes = 0;
     }
 
-    /// Notes that a key was written: if it is found corrupt again, that costs another origin.
+    /// Notes that a key was written, so that a later corruption of the key draws a new origin again.
     pub(super) fn written(&mut self, key: &StoredKey) {
         self.corrupt_keys.remove(key);
     }
 
-    /// Decides on a command for its record.
+    /// Decides the result of a command, given the current record of its key.
     pub(super) fn decide<'a, A>(
         &mut self,
         command: &'a Command<A>,
@@ -184,9 +184,9 @@ impl Policy {
         }
     }
 
-    /// Draws a new origin if a record is found corrupt, since it may have carried a dot of this shard. Returns whether
-    /// an origin was drawn. A record found corrupt again costs no further origin: it can't have a dot of the new
-    /// origin, and each origin enlarges the records that it writes.
+    /// Draws a new origin if a record is found corrupt, since the record may have had a dot of this shard. Returns
+    /// whether an origin was drawn. Finding the same corrupt record again draws no origin: the record can't have a dot
+    /// of the new origin, and every additional origin enlarges version vectors.
     pub(super) fn forgets(
         &mut self,
         key: &StoredKey,
@@ -229,8 +229,8 @@ impl Policy {
         }
     }
 
-    /// Changes the hints of a record if it is the delivered one: a newer record may have its own hint,
-    /// which is the same entry (REPLICATION.md, section 7).
+    /// Changes the hints of a delivered record, unless the local record has changed since the delivery. A newer record
+    /// may still need the hint, since a key has one hint per owner (REPLICATION.md, section 7).
     fn delivered<'a>(delivery: &'a Delivery, found: &Found) -> Decision<'a> {
         let is_same = match found {
             Found::Record(record) => *record == delivery.record,
@@ -261,7 +261,7 @@ impl Policy {
         }
     }
 
-    /// The whole record, unless the burst has already sent enough bytes.
+    /// The reply with the whole record, unless this burst of commands has reached its limit of reply bytes.
     fn whole(&mut self, record: Bytes) -> RecordReply {
         let bytes = self.read_bytes + record.len();
         if self.read_bytes > 0 && bytes > BURST_ANSWER_BYTES_MAX {
@@ -271,7 +271,7 @@ impl Policy {
         RecordReply::Record(record)
     }
 
-    /// Merges an incoming record, and the clock of the peer that had it.
+    /// Merges an incoming record, using the slice clock of the sending peer if there is one.
     fn merge<A>(
         &mut self,
         command: &Command<A>,
@@ -279,14 +279,14 @@ impl Policy {
         found: Found,
         clocks: &Clocks,
     ) -> Decision<'static> {
-        // A fallback has no peers to repair it, and its corrupt record counted for only one place.
+        // A fallback overwrites a corrupt record: no peer can repair it, and it counted as only one replica.
         let found = match found {
             Found::Corrupt if command.stands_in_for.is_some() => Found::Nothing,
             found => found,
         };
         let local = match &found {
-            // The incoming record may lack writes that this owner has acknowledged, so it must not bring
-            // the owner back into the quorum.
+            // Refuse the merge: the incoming record may lack writes that this owner has acknowledged, so the owner must
+            // not count towards quorums again yet.
             Found::Corrupt if !failpoints::is_planted(PlantedBug::TakeAnythingForACorrupt) => {
                 return Decision::Reply(command.failure(ReplicaError::Corrupt));
             }
@@ -318,8 +318,8 @@ impl Policy {
         }
     }
 
-    /// Merges the state of enough other owners. It includes every write that was acknowledged here, so
-    /// it may replace a corrupt record.
+    /// Merges the combined records of enough other owners. The combined record includes every write that this replica
+    /// has acknowledged, and may therefore replace a corrupt record.
     fn repair<A>(
         &mut self,
         command: &Command<A>,
@@ -328,7 +328,7 @@ impl Policy {
         clocks: &Clocks,
     ) -> Decision<'static> {
         match found {
-            // Store even an empty record, or the corrupt one would stay.
+            // Store even an empty record, or the corrupt record would stay.
             Found::Corrupt if Record::decode(incoming).is_ok() => Decision::Store(incoming.clone()),
             Found::Corrupt => Decision::Reply(command.failure(ReplicaError::Malformed)),
             Found::Nothing | Found::Record(_) => {
@@ -350,7 +350,7 @@ impl Policy {
         clocks: &Clocks,
     ) -> Decision<'static> {
         let before = match found {
-            // Its siblings are unknown: another owner has to coordinate until the record is repaired.
+            // The siblings are unknown: another owner has to coordinate writes until the record is repaired.
             Found::Corrupt => return Decision::Reply(command.failure(ReplicaError::Corrupt)),
             Found::Nothing => None,
             Found::Record(record) => Some(record),
@@ -378,12 +378,12 @@ impl Policy {
                     repeated,
                 }))
             }
-            // A refusal may show siblings, so it waits until they are synced.
+            // A refusal may show siblings to the client, so the reply waits until the siblings are synced.
             Err(error) => Decision::ReplyOnceDurable(ReplicaReply::Refused(Box::new(error))),
         }
     }
 
-    /// Prunes old counters from the record of a write, and from its context.
+    /// Prunes old counters from the record that a write produces, and from the write's context.
     fn settle<A>(
         &mut self,
         command: &Command<A>,
@@ -462,9 +462,9 @@ impl Policy {
     }
 }
 
-/// The write without the context's counters that were pruned from the record; otherwise the context's dedup ids would
-/// count as newer than the record's. If all were pruned, drops the dedup ids instead, whose attempts ended long ago: an
-/// empty context would change the meaning of the write.
+/// Returns the write without those context counters that were pruned from the record; with them, the context's dedup
+/// ids would count as newer than the record's. If all counters were pruned, drops the context's long obsolete dedup ids
+/// instead, because an empty context would turn the write into a blind write.
 fn without_taken<'a>(
     write: &'a ClientWrite,
     existing: &Record,
@@ -487,8 +487,8 @@ fn without_taken<'a>(
     Cow::Owned(write)
 }
 
-/// Refuses a write to a record whose checksum matches but whose body does not decode. The record was encoded wrongly,
-/// and stays unchanged for the scrub to report.
+/// Refuses a write to a record whose checksum matches but whose body does not decode. Such a record was encoded
+/// wrongly, and is left unchanged for the scrub to report.
 fn undecodable(error: RecordError) -> RequestError {
     let cause = error.to_string();
     RequestError::Malformed { kind: 0, cause }

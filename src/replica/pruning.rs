@@ -1,8 +1,8 @@
 //! Pruning of version vectors: drops counters of origins whose versions were all replaced (REPLICATION.md, section 5).
 //!
-//! Each start of a node draws new origins, so the history of a key that is written for years keeps growing, and so does
-//! every context. A counter may be pruned once no store can hold a version of its origin: every owner has processed the
-//! history that the record had when the origin's last version was replaced.
+//! Each start of a node draws new origins, so the history and contexts of a key that is written for years keep growing.
+//! A counter may be pruned once no store can hold a version of its origin. That is certain once every owner has
+//! processed the record's history up to the replacement of the origin's last version.
 
 use std::collections::BTreeMap;
 
@@ -13,11 +13,11 @@ use crate::limits::{COUNTERS_KEPT_MAX, PRUNING_KEYS_MAX};
 use crate::store::{SliceId, StoredKey};
 use crate::version::{Dot, History, Origin, Record};
 
-/// Keys with many counters.
+/// Tracks the keys whose records have many counters, until the counters can be pruned.
 #[derive(Debug, Default)]
 pub(super) struct Pruning {
     keys: BTreeMap<StoredKey, Counters>,
-    /// The number of keys refused because `keys` was full.
+    /// The number of keys that were not tracked because `keys` was full.
     refused: usize,
     /// The number of records that were pruned.
     pub(super) pruned: u64,
@@ -28,15 +28,15 @@ pub(super) type Last = BTreeMap<Origin, u64>;
 
 #[derive(Debug)]
 struct Counters {
-    /// The record's history when the key was added.
+    /// The record's history when tracking of the key began.
     seen: History,
-    /// The origins that had no version left at that time.
+    /// The origins that had no version left in the record when tracking of the key began.
     replaced: Last,
 }
 
 impl Pruning {
-    /// Prunes counters from a record that has many, and returns the pruned counters. `before` is the record before the
-    /// change. `is_at_watermark` tells whether a dot is at or below the slice's GC watermark.
+    /// Prunes counters from a record with many counters, and returns the pruned counters. `before` is the record before
+    /// the change. `is_at_watermark` tells whether a dot is at or below the slice's GC watermark.
     pub(super) fn settle(
         &mut self,
         key: &StoredKey,
@@ -73,7 +73,7 @@ impl Pruning {
         if self.keys.len() >= PRUNING_KEYS_MAX {
             self.refused += 1;
             if self.refused.is_multiple_of(PRUNING_KEYS_MAX) {
-                // Evict the keys that are at or below the GC watermark: their next write prunes them without an entry.
+                // Evict keys at or below the GC watermark: the next write of such a key prunes it even if untracked.
                 self.keys.retain(|key, counters| {
                     let seen = &counters.seen;
                     !seen.is_within(|dot| is_at_watermark(key.slice(), dot))

@@ -9,16 +9,16 @@ use crate::store::DiskUsage;
 /// A replica's reply to a get.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RecordReply {
-    /// The same record as the coordinator.
+    /// The replica has the same record as the coordinator.
     Same,
     Record(Bytes),
-    /// No record.
+    /// The replica has no record of the key.
     Absent,
     /// The record could not be read.
     Failed(ReplicaError),
 }
 
-/// Error of a replica for one item. None of these means "not found".
+/// A replica's error for one get or put. No variant means "not found".
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum ReplicaError {
     /// The link to the replica is down, or went down.
@@ -42,7 +42,7 @@ pub enum ReplicaError {
     /// The replica does not know the bucket.
     #[error("the replica does not know the bucket")]
     UnknownBucket,
-    /// The node does not own the partition in its view.
+    /// The node does not own the partition, according to the node's own view of the layout.
     #[error("the replica does not own the partition")]
     NotOwner,
     /// The hint quota is used up, so the replica can't act as a fallback.
@@ -51,7 +51,7 @@ pub enum ReplicaError {
          and repair.hint_bytes_max"
     )]
     HintsFull,
-    /// The replica's disk is below a watermark, and the record adds a value.
+    /// The replica's free disk space is below a watermark, and the record would add a value.
     #[error("the disk has {} bytes free, with a reserve of {}", .0.free_bytes, .0.reserve_bytes)]
     DiskFull(DiskUsage),
     /// The record was in flight for so long that the owners may have purged a tombstone that replaces it.
@@ -63,7 +63,7 @@ pub enum ReplicaError {
     /// The received record is malformed.
     #[error("the replica could not decode the record")]
     Malformed,
-    /// The replica restarted the shard that held the item.
+    /// The shard that was handling the get or put has restarted.
     #[error("the shard was restarted")]
     Restarted,
     /// The replica did not reply in time.
@@ -72,7 +72,7 @@ pub enum ReplicaError {
 }
 
 impl ReplicaError {
-    /// Refuses to send a record over the limit of links: it would break the link at each attempt.
+    /// Refuses to send a record that exceeds the size limit of links: every send of the record would break the link.
     pub fn unless_it_moves(record: &[u8]) -> Result<(), Self> {
         let (len, limit) = (record.len() as u64, RECORD_LEN_CEILING as u64);
         if len > limit {

@@ -1,13 +1,13 @@
 //! Approximate set of recently requested keys, with a few bits per key.
 
-/// Holds about one key per slot; a key may displace an earlier one. One lookup in 65 536 is a false positive.
+/// The set holds about one key per slot; a new key may displace an older key. One lookup in 65 536 is a false positive.
 #[derive(Debug, Default)]
 pub(super) struct Seen {
     marks: Vec<u16>,
 }
 
 impl Seen {
-    /// Notes a key by its hash. Returns whether it was noted among the last `keys` or so.
+    /// Adds a key by its hash. Returns whether the key was among roughly the last `keys` keys that were added.
     pub(super) fn again(&mut self, hash: u64, keys: usize) -> bool {
         if self.marks.len() < keys {
             self.marks = vec![0; keys.next_power_of_two()];

@@ -4,10 +4,10 @@ use super::command::ClientWrite;
 use crate::failpoints::{self, PlantedBug};
 use crate::version::{Record, RequestId, Stamp, Value};
 
-/// A put exceeds every stamp that its context covers. A delete with a context removes the values it covers and nothing
-/// newer, so it gets their stamp.
+/// The stamp of a write. A put's stamp exceeds every stamp that its context covers. A delete with a context gets the
+/// context's stamp, so that the delete removes the covered values and nothing newer.
 ///
-/// The record's stamp counts only if the client has issued no stamp: a late attempt must lose to later writes.
+/// The record's stamp is ignored if the client has issued a stamp: a delayed write must lose to later writes.
 pub(super) fn stamp_of(write: &ClientWrite, existing: Stamp) -> Stamp {
     let seen = write.context.stamp;
     if write.deletes_what_it_saw() && !failpoints::is_planted(PlantedBug::StampADeleteLikeAPut) {
@@ -22,12 +22,12 @@ pub(super) fn stamp_of(write: &ClientWrite, existing: Stamp) -> Stamp {
     }
 }
 
-/// Whether a write was outranked, and stamped again since an attempt with this stamp.
+/// Whether the client has restamped an outranked write since the write's attempt with the stamp `earlier`.
 pub(super) fn is_restamped(write: &ClientWrite, earlier: Stamp) -> bool {
     write.issued.is_some_and(|issued| issued.is_final) && stamp_of(write, Stamp::ZERO) > earlier
 }
 
-/// The stamp of a record's winning version, unless the winner is this write, or a delete by a client that read it.
+/// The stamp of the record's winning version; `None` if the winner is this write, or a delete of this write's value.
 pub(super) fn outranking(
     record: &Record,
     own: Stamp,

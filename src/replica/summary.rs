@@ -7,7 +7,7 @@ use crate::failpoints::{self, PlantedBug};
 use crate::merkle::LeafSum;
 use crate::version::Digest;
 
-/// The record of one replica in a few bytes. A replica with the same record replies `Same`.
+/// A few bytes that identify one replica's record. Another replica with the same record replies `Same`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Summary {
     pub digest: Digest,
@@ -17,7 +17,7 @@ pub struct Summary {
 }
 
 impl Summary {
-    /// Whether both sums are known, and equal.
+    /// Whether `sum` and the summary's Merkle leaf sum are both known, and equal.
     pub(super) fn has_leaf(&self, sum: Option<LeafSum>) -> bool {
         let is_equal = self.leaf == sum || failpoints::is_planted(PlantedBug::ConfirmAnyLeaf);
         self.leaf.is_some() && is_equal

@@ -1,4 +1,4 @@
-//! Client writes on the coordinator's own record (rule 3).
+//! Applies a client's write to the record of the coordinator's own replica (rule 3).
 
 use super::command::ClientWrite;
 use super::excerpt::{Excerpt, obsolete_of};
@@ -18,29 +18,29 @@ pub(super) struct Written {
     /// Stamp of a last-writer-wins version.
     pub(super) stamp: Stamp,
     pub(super) context: Context,
-    /// The number of dedup ids evicted by newer ones.
+    /// The number of dedup ids evicted by newer ids.
     pub(super) dedup_ids_dropped: usize,
 }
 
 impl Written {
-    /// Removes the dedup ids of ended writes, also from the context, which would reintroduce them.
+    /// Removes the dedup ids of ended writes from the record, and from the context, which would reintroduce the ids.
     pub(super) fn remove_dedup_ids(&mut self, ended: &EndedWrites) {
         self.record.remove_dedup_ids(ended);
         self.context.dedup_ids.remove(ended);
     }
 }
 
-/// Trace of an earlier attempt of the same write.
+/// What the replica knows about an earlier attempt of the same write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Earlier {
-    /// Its dot and stamp are known.
+    /// The dot and stamp of the earlier attempt are known.
     Known(Dot, Stamp),
-    /// Its value was replaced or deleted, and only its id is known.
+    /// The value of the earlier attempt was replaced or deleted, and only the request id is known.
     Replaced,
 }
 
-/// Handles a retry, which mints nothing: returns the record, whose version is marked as repeated, and a
-/// context that covers the earlier attempts.
+/// Handles the retry of a write without minting a dot. Returns the record with the write's version marked as repeated,
+/// and a context that covers the earlier attempts of the write.
 pub(super) fn repeat(mut record: Record, write: &ClientWrite, earlier: Earlier) -> Written {
     if write.repeated {
         record.mark_repeated(write.request);
@@ -48,12 +48,12 @@ pub(super) fn repeat(mut record: Record, write: &ClientWrite, earlier: Earlier) 
     let mut seen = write.context.clone();
     let (dot, stamp) = match earlier {
         Earlier::Known(dot, stamp) => (Some(dot), stamp),
-        // The attempt's dot is unknown, but it is among the obsolete ones.
+        // The dot of the earlier attempt is unknown, but must be among the record's obsolete dots.
         Earlier::Replaced => {
             let obsolete = obsolete_of(record.history(), record.versions());
             seen.history.join(&obsolete);
-            // The obsolete dots may include a delete but not the dot of its value, which only a dedup id then
-            // identifies.
+            // The obsolete dots may include a delete but not the value that was deleted. In that case only a dedup id
+            // identifies the deleted value.
             seen.dedup_ids.join(record.dedup_ids());
             (None, Stamp::ZERO)
         }
@@ -108,11 +108,11 @@ pub(super) fn apply(
 pub(super) enum Refusal {
     /// The bucket refuses conflicts.
     ContextRequired,
-    /// The record would go over its limits.
+    /// The record would exceed its limits.
     TooMany {
         /// The record before the write.
         existing: Box<Record>,
-        /// Its size after the write.
+        /// The size that the record would have after the write.
         size: Size,
     },
 }
@@ -141,13 +141,13 @@ impl Refusal {
     }
 }
 
-/// Checks the limits of the record after a put, including the new value. A delete only removes values, and
-/// last-writer-wins keeps just one.
+/// Checks the limits of the record after a put, including the new value. Deletes and last-writer-wins puts need no
+/// check: a delete only removes values, and last-writer-wins keeps a single value.
 fn check_limits(existing: &Record, write: &ClientWrite, rule: ConflictRule) -> Result<(), Refusal> {
     if rule == ConflictRule::Lww || write.value.is_none() {
         return Ok(());
     }
-    // Nearly every record is within the limits even before the write replaces something.
+    // Fast path: nearly every record is within the limits even if the write replaces no value.
     if size_with(existing, write).is_allowed(write) {
         return Ok(());
     }
@@ -195,7 +195,7 @@ fn add_version(
             bytes: bytes.clone(),
             attributes: attributes.clone(),
         },
-        // Only a last-writer-wins delete needs a tombstone: elsewhere the covered dots are enough.
+        // Only a last-writer-wins delete needs a tombstone version; other buckets record a delete in the history alone.
         None if rule == ConflictRule::Lww => Value::Tombstone,
         None => return record.see(dot),
     };
@@ -216,8 +216,8 @@ fn add_version(
     record.write(version, rule);
 }
 
-/// The client's context after its write. If no other version is left, it covers the record's whole history: earlier
-/// writes' contexts have covered all of it.
+/// The client's context after its write. If the record has no other version, the context covers the record's whole
+/// history, since the contexts of earlier writes have covered every dot in that history.
 fn answered_context(
     record: &Record,
     seen: Context,
@@ -225,7 +225,7 @@ fn answered_context(
     dot: Option<Dot>,
     stamp: Stamp,
 ) -> Context {
-    // Not the record's stamp: it may be that of a newer value, which the client has not seen.
+    // Don't use the record's stamp: it may belong to a newer value that the client has not seen.
     let stamp = seen.stamp.max(stamp);
     let own = record.written_by(write.request);
     let (mut history, mut dedup_ids) = (seen.history, seen.dedup_ids);
@@ -236,7 +236,7 @@ fn answered_context(
         let attempts = own.into_iter().flat_map(Version::dots);
         attempts.chain(dot).for_each(|dot| history.insert(dot));
     }
-    // A delete leaves no version that another attempt could bring back.
+    // A delete is never marked as repeated: it has no version that a retry could bring back.
     let repeated = write.repeated && write.value.is_some();
     if repeated || own.is_some_and(|own| own.repeated) {
         dedup_ids.insert(write.request);
@@ -251,11 +251,11 @@ fn answered_context(
     }
 }
 
-/// Covers all counters up to a new dot if the client has seen every earlier dot of that origin on this key: the
-/// remaining counters belong to other keys. So the context of a client that writes without reading does not grow.
+/// Extends `seen` to all counters up to a new dot, if the client has seen the origin's earlier dots on this key; the
+/// gaps belong to other keys. Closing the gaps keeps contexts from growing for clients that write without reading.
 ///
-/// The dot of another client's write is excluded even if obsolete. The context would carry the dot to replicas that
-/// still hold the value which that write replaced, and a read there would take it as proof of the write (decision 2).
+/// The context never covers the dot of another client's write, even an obsolete write. A replica that missed that write
+/// would learn the dot from the context, and its stale value would seem to include the write (decision 2).
 fn close_gap(seen: &mut History, record: &Record, Dot { origin, counter }: Dot) {
     let has_seen_all = match failpoints::is_planted(PlantedBug::CoverTheWritesOfOthers) {
         true => record.dots().all(|dot| dot.origin != origin),
@@ -266,7 +266,7 @@ fn close_gap(seen: &mut History, record: &Record, Dot { origin, counter }: Dot) 
     }
 }
 
-/// Signs contexts for refusals.
+/// Returns a function that signs the contexts in refusals of writes.
 pub(super) fn seal_with<'secret>(
     secret: &'secret ContextSecret,
     key: &'secret crate::store::StoredKey,

@@ -1,6 +1,6 @@
 //! The ring: maps a bucket's name and a key to their owners.
 //!
-//! A snapshot is immutable and shared: a request keeps the one it started with.
+//! A [`Ring`] is an immutable, shared snapshot: a request uses the same snapshot from start to end.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -33,7 +33,7 @@ pub struct Target {
     pub stored: StoredKey,
     /// The owners of the key, and their fallbacks.
     pub placement: Placement,
-    /// The owners by zone, if the request needs them.
+    /// The key's owners by zone, if the request's consistency level counts by zone.
     pub zones: Zones,
 }
 
@@ -49,7 +49,7 @@ impl Ring {
         ring
     }
 
-    /// The ring with another layout and its buckets. The old layout's buckets are dropped: lineages may differ.
+    /// A copy of the ring with another layout and only that layout's buckets, since the lineages may differ.
     #[must_use]
     pub fn with_layout(&self, layout: Layout) -> Self {
         let before = &self.layout.state().epoch.metadata.buckets;
@@ -145,7 +145,7 @@ impl Ring {
         is_new && self.layout.view().phase <= Phase::Copying
     }
 
-    /// Whether a layout change is open that force-removes no member.
+    /// Whether a layout change is open, and that change force-removes no member.
     pub fn only_moves(&self) -> bool {
         self.layout.view().phase != Phase::Stable && self.layout.lost().is_empty()
     }
@@ -157,12 +157,12 @@ impl Ring {
         others.copied().collect()
     }
 
-    /// The least number of a slice's owners that acknowledge a write, whatever a request asks for.
+    /// The fewest owners of a slice that acknowledge a write, whatever consistency level the request asks for.
     pub fn least_w(&self, slice: SliceId, owners: &[NodeId]) -> usize {
         self.least(slice, owners, |bucket| bucket.w)
     }
 
-    /// The least number of a slice's owners that reply to a read, whatever a request asks for.
+    /// The fewest owners of a slice that reply to a read, whatever consistency level the request asks for.
     pub(crate) fn least_r(&self, slice: SliceId, owners: &[NodeId]) -> usize {
         self.least(slice, owners, |bucket| bucket.r)
     }
@@ -213,7 +213,7 @@ impl Target {
         self.placement.owners()
     }
 
-    /// The owners that reads ask.
+    /// The owners that a read is sent to.
     pub fn readers(&self) -> &[NodeId] {
         self.placement.readers()
     }

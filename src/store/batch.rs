@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use bytes::Bytes;
 
-/// A column family. The numbers are stored: they never change.
+/// A column family. The family numbers are stored on disk, and must never change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
 pub enum Family {
@@ -12,12 +12,12 @@ pub enum Family {
     Objects = 1,
     /// Leaves of the Merkle trees and clocks of the slices.
     Trees = 2,
-    /// The records that an owner has missed, by [`super::HintKey`], and the slices that it must repair, by
-    /// [`super::DirtySlice`].
+    /// Hints ([`super::HintKey`]) for the records that an owner has missed, and dirty slices ([`super::DirtySlice`])
+    /// that an owner must repair.
     Hints = 3,
     /// The store's own identity, bucket policies, layouts.
     Meta = 4,
-    /// The data of an extension, by its name.
+    /// The data of the extension with this name.
     Extension(&'static str) = 5,
 }
 
@@ -32,7 +32,7 @@ impl Family {
             Self::Trees => "trees",
             Self::Hints => "hints",
             Self::Meta => "meta",
-            // No core family has a dot in its name.
+            // The dot prevents name clashes: no core family has a dot in its name.
             Self::Extension(name) => return Cow::Owned(format!("extension.{name}")),
         })
     }
@@ -75,8 +75,8 @@ impl Batch {
         self.entries.push(BatchEntry { family, key, value });
     }
 
-    /// Replaces a value set earlier in this batch and returns that value's length; sets the key if there
-    /// is none.
+    /// Replaces the value that this batch already has for a key, and returns the old value's length. Adds the key if
+    /// the batch has no value for it.
     pub fn replace(&mut self, family: Family, key: Bytes, value: Bytes) -> usize {
         let mut entries = self.entries.iter_mut().rev();
         let older = entries.find(|entry| entry.family == family && entry.key == key);

@@ -5,7 +5,7 @@
 //!   value   time u64                                     of the last missed write
 //! ```
 //!
-//! It shares the family of the hints ([`super::HintKey`]), since it replaces hints over the quota.
+//! Dirty slices share the column family of the hints ([`super::HintKey`]), since they replace hints over the quota.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
@@ -46,7 +46,7 @@ impl DirtySlice {
         (first(0, 0), super::successor(&last))
     }
 
-    /// Reads a stored form; `None` for any other key of the family.
+    /// Parses the stored key of a dirty slice; `None` for any other key of the column family.
     pub fn parse(mut bytes: &[u8]) -> Option<Self> {
         if bytes.len() != LEN || bytes.get_u8() != TAG {
             return None;

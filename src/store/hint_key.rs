@@ -5,7 +5,7 @@
 //!   value   time u64                             when it was last recorded
 //! ```
 //!
-//! The hints for one owner are a contiguous range. [`super::DirtySlice`] has the other keys of the family.
+//! The hints for one owner are a contiguous range. All other keys of the family are [`super::DirtySlice`] keys.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -13,7 +13,7 @@ use super::{StoredKey, StoredKeyError};
 use crate::node::NodeId;
 use crate::time::WallTime;
 
-/// The first byte of every hint.
+/// The first byte of every hint key.
 const TAG: u8 = 1;
 
 /// The bytes before the stored key.
@@ -61,7 +61,7 @@ pub fn hint_value(recorded: WallTime) -> Bytes {
     Bytes::copy_from_slice(&recorded.0.to_be_bytes())
 }
 
-/// The time at which a hint with this value was recorded; `None` for any other value.
+/// The time at which a hint was recorded, parsed from the hint's value; `None` if the value is malformed.
 pub fn hint_recorded(value: &[u8]) -> Option<WallTime> {
     let time = value.try_into().ok()?;
     Some(WallTime(u64::from_be_bytes(time)))

@@ -5,13 +5,13 @@
 //!   format u32 | store u64 | node u64 | cluster u128 | crc32c u32      all big-endian
 //! ```
 //!
-//! The format covers everything in the store, so it comes first and its position never changes.
+//! The format number applies to everything in the store, so the number comes first and its position never changes.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use crate::node::{ClusterId, NodeId, StoreId};
 
-/// The format of everything that this version stores.
+/// The number of the on-disk format that this version of Cartwheel writes.
 pub const STORE_FORMAT: u32 = 5;
 
 /// The bytes before the checksum.
@@ -24,14 +24,14 @@ const CHECKSUM_LEN: usize = 4;
 pub struct Identity {
     /// The id minted inside the store at its creation.
     pub store: StoreId,
-    /// The only node that may open it.
+    /// The only node that may open the store.
     pub node: NodeId,
     /// The only cluster that the node may belong to.
     pub cluster: ClusterId,
 }
 
 impl Identity {
-    /// Its key in the meta family.
+    /// The key of the identity in the meta family.
     pub const KEY: &'static [u8] = b"identity";
 
     pub fn encode(&self) -> Bytes {
@@ -86,21 +86,21 @@ impl Identity {
 /// A store that belongs to another node or cluster, or that this version can't read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum IdentityError {
-    /// It holds another node's data.
+    /// The store holds another node's data.
     #[error("the store belongs to {found}, not to {wanted}")]
     AnotherNode {
         /// The node named in the store.
         found: NodeId,
         wanted: NodeId,
     },
-    /// It holds another cluster's data.
+    /// The store holds another cluster's data.
     #[error("the store belongs to cluster {found}, not to {wanted}")]
     AnotherCluster {
         /// The cluster named in the store.
         found: ClusterId,
         wanted: ClusterId,
     },
-    /// It was written by a version with another format.
+    /// The store was written by a Cartwheel version with another on-disk format.
     #[error("the store has format {found}, but this version reads only format {supported}")]
     UnknownFormat { found: u32, supported: u32 },
     /// The identity has a wrong length or checksum.

@@ -1,8 +1,7 @@
 //! The interface between the core and its stores, and the stored formats.
 //!
-//! A store serves reads from memory at once, and reads from disk later; it accepts batches with a ticket
-//! and completes them later, in the order of their submission. After a failure no queued batch completes
-//! as written.
+//! A store serves reads from memory synchronously, and reads from disk asynchronously. Write batches carry a ticket and
+//! complete asynchronously, in submission order. After a store failure, no queued batch is reported as committed.
 //!
 //! ```text
 //!   replica machine ── peek ──► ReplicaStore        replies now, from memory
@@ -39,11 +38,11 @@ pub use unfinished::{Delivery, Loaded, Unfinished};
 /// The durability at which a batch counts as committed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Durability {
-    /// Written to the kernel: a crash of the process loses nothing, a power cut may.
+    /// The batch is written to the kernel. It survives a crash of the process, but may be lost in a power cut.
     Buffered,
-    /// As `Buffered`, and synced by the next group commit; the completion does not wait for that sync.
+    /// Like `Buffered`, but the next group commit syncs the batch. The completion does not wait for that sync.
     SyncLater,
-    /// On the disk: the log was synced after it was written.
+    /// The batch is on the disk: the log was synced after the batch was written.
     Synced,
 }
 
@@ -56,7 +55,7 @@ pub struct Ticket(pub u64);
 pub struct Submission {
     /// The shard that gets the completion.
     pub shard: ShardId,
-    /// Returned with the completion.
+    /// The id of the batch, which the store returns with the completion.
     pub ticket: Ticket,
     pub batch: Batch,
     pub durability: Durability,
@@ -67,7 +66,7 @@ pub struct Submission {
 pub enum Completion {
     /// The batch has the requested durability.
     Committed { ticket: Ticket },
-    /// The batch, and with it the store, has failed; nothing submitted later is committed.
+    /// The batch has failed, which fails the whole store: no later batch is committed.
     Failed { ticket: Ticket, error: StoreError },
     /// A value read from disk.
     Loaded {
@@ -86,8 +85,8 @@ pub enum Completion {
 pub trait CompletionSink: Send + Sync {
     /// Delivers the completions since the last call.
     ///
-    /// It may run on the store's own thread, which every shard waits for, or within `submit`: it must
-    /// only forward them, and neither block nor panic.
+    /// The store may call `complete` within `submit`, or on the store's own thread, which every shard waits for. An
+    /// implementation must only forward the completions, and must neither block nor panic.
     fn complete(&self, completions: Vec<Completion>);
 }
 
@@ -95,7 +94,7 @@ pub trait CompletionSink: Send + Sync {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Peek {
     Found(Bytes),
-    /// There is no value.
+    /// The key has no value.
     Absent,
     /// The value, if any, is on disk.
     NotInMemory,
@@ -104,39 +103,39 @@ pub enum Peek {
 /// Writes batches and completes them at the requested durability.
 ///
 /// Batches of one shard are written and completed in submission order: a batch that waits for a sync delays later
-/// batches, whatever their durability. A failed write or sync fails the store permanently: it is never retried, every
-/// later submission completes as `Failed` or not at all, and reads fail too, since memory may hold data that the disk
-/// does not.
+/// batches, whatever their durability. A failed write or sync fails the store permanently: the write is never retried,
+/// every later submission completes as `Failed` or not at all, and reads fail too, since memory may hold data that the
+/// disk does not.
 ///
 /// The queue is unbounded: the caller limits its batches in flight.
 pub trait Committer: Send + Sync {
-    /// Sets the sink for a shard's completions. A later call replaces it; completions of earlier
-    /// submissions still go to the earlier sink.
+    /// Sets the sink for a shard's completions. A later call replaces the sink; completions of earlier submissions
+    /// still go to the earlier sink.
     fn attach(&self, shard: ShardId, sink: Arc<dyn CompletionSink>);
 
     /// Queues a batch.
     fn submit(&self, submission: Submission);
 }
 
-/// A store of records: reads, and batches through its committer.
+/// A store of records, which serves reads and commits write batches.
 ///
 /// The contract is a test suite, `tests/store/`, which every implementation passes.
 pub trait ReplicaStore: Committer {
-    /// Reads from memory, without ever waiting for the disk. It sees written batches, synced or not, but
-    /// no queued ones.
+    /// Reads from memory, without ever waiting for the disk. A peek sees written batches, synced or not, but does not
+    /// see batches that are still queued.
     fn peek(&self, family: Family, key: &[u8]) -> Result<Peek, StoreError>;
 
-    /// Reads, from disk if need be; completes as `Loaded` to the shard's sink.
+    /// Reads a value, from disk if necessary. The shard's sink gets the result as `Loaded`.
     fn load(&self, shard: ShardId, ticket: Ticket, family: Family, key: Bytes);
 
-    /// Loads several keys; each completes separately.
+    /// Loads several keys; each load completes separately.
     fn load_each(&self, shard: ShardId, family: Family, loads: Vec<(Ticket, Bytes)>) {
         for (ticket, key) in loads {
             self.load(shard, ticket, family, key);
         }
     }
 
-    /// Reads a range, from disk if need be; completes as `RangeLoaded` to the shard's sink.
+    /// Reads a range, from disk if necessary. The shard's sink gets the result as `RangeLoaded`.
     fn load_range(&self, shard: ShardId, ticket: Ticket, range: Range);
 
     /// The last sample of the disk usage, without waiting for the disk. `None` for a store without a disk.
@@ -144,8 +143,8 @@ pub trait ReplicaStore: Committer {
         None
     }
 
-    /// Reads up to `limit` entries from `from` (inclusive) to `until` (exclusive), in key order. It
-    /// blocks the caller's thread on the disk: use it only while opening a store.
+    /// Reads up to `limit` entries from `from` (inclusive) to `until` (exclusive), in key order. `scan` blocks the
+    /// caller's thread on the disk, so use `scan` only while opening a store.
     fn scan(
         &self,
         family: Family,
@@ -155,17 +154,17 @@ pub trait ReplicaStore: Committer {
     ) -> Result<Vec<(Bytes, Bytes)>, StoreError>;
 }
 
-/// A store that can't be read or written.
+/// The error of a store that can't be read or written.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the store failed to {operation}: {cause}")]
 pub struct StoreError {
     pub operation: StoreOperation,
-    /// The store's own message, since it names files and system errors.
+    /// The storage engine's own error message, which names files and system errors.
     pub cause: String,
 }
 
 impl StoreError {
-    /// A value that was read and can't be decoded.
+    /// The error for a stored value that can't be decoded.
     pub fn malformed(what: &str, error: impl fmt::Display) -> Self {
         Self {
             operation: StoreOperation::Verify,

@@ -4,7 +4,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use super::Family;
 
-/// A part of a family, read until one of its limits is reached.
+/// A key range of a column family. A read of the range stops at the range's end, or at an entry or byte limit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Range {
     pub family: Family,
@@ -13,12 +13,12 @@ pub struct Range {
     pub until: Bytes,
     /// The most entries to read.
     pub entries_max: usize,
-    /// The bytes of keys and values after which to stop. The entry that reaches them is included, so
-    /// that a reader always makes progress.
+    /// The read stops after this many bytes of keys and values. The entry that reaches the limit is included, so that a
+    /// reader always makes progress.
     pub bytes_max: usize,
 }
 
-/// The beginning of a range, in key order.
+/// The first entries of a range, in key order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RangeRead {
     /// Keys and values.
@@ -28,7 +28,7 @@ pub struct RangeRead {
 }
 
 impl Range {
-    /// Collects entries up to the limits; shared by all stores.
+    /// Collects entries up to the range's limits. All store implementations use this function.
     pub fn read<E>(
         &self,
         entries: impl IntoIterator<Item = Result<(Bytes, Bytes), E>>,

@@ -18,8 +18,7 @@ impl Sinks {
         self.attached.insert(shard, sink);
     }
 
-    /// The sink for the shard's submissions now. Completions of a shard that was never attached are
-    /// dropped.
+    /// The shard's current completion sink. If the shard was never attached, the sink drops all completions.
     pub fn of(&self, shard: ShardId) -> Arc<dyn CompletionSink> {
         let attached = self.attached.get(&shard).cloned();
         attached.unwrap_or_else(|| Arc::new(Discard))

@@ -4,8 +4,8 @@
 //!   partition u16 | n u8 | key hash u64 | bucket u32 | key …      all big-endian
 //! ```
 //!
-//! This order makes a slice (partition, n) and every leaf of its tree (a range of hashes) contiguous
-//! ranges.
+//! With this field order, each slice (partition, n) and each Merkle leaf (a range of hashes) is one contiguous key
+//! range.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
@@ -70,7 +70,7 @@ impl StoredKey {
         &self.0
     }
 
-    /// The first possible key of a slice with this hash.
+    /// The smallest stored key that has this slice and this key hash.
     pub fn first_of(slice: SliceId, hash: KeyHash) -> Bytes {
         let mut bytes = BytesMut::with_capacity(PREFIX_LEN);
         bytes.put_u16(slice.partition.0);
@@ -84,7 +84,7 @@ impl StoredKey {
         let first = |slice: u32| Bytes::copy_from_slice(&slice.to_be_bytes()[1..]);
         let number = (u32::from(slice.partition.0) << 8) | u32::from(slice.n);
         if number == 0x00ff_ffff {
-            // The last slice has no three-byte successor.
+            // The last possible slice has no next slice, so a longer key ends its range.
             return (first(number), Bytes::from_static(&[0xff; 4]));
         }
         (first(number), first(number + 1))
@@ -97,7 +97,7 @@ impl StoredKey {
     }
 }
 
-/// Bytes too short to be a stored key.
+/// The error for bytes that are too short to be a stored key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("a stored key has at least {PREFIX_LEN} bytes, this one has {len}")]
 pub struct StoredKeyError {

@@ -1,4 +1,4 @@
-//! The order of completions, shared by all stores.
+//! Keeps batch completions in submission order. All store implementations use this module.
 //!
 //! ```text
 //!   add ──► [ buffered, buffered, synced, buffered, … ]      one queue per shard and sink
@@ -15,7 +15,7 @@ use std::sync::Arc;
 use super::{Completion, CompletionSink, Durability, RangeRead, StoreError, Ticket};
 use crate::node::ShardId;
 
-/// The queued or written batches without a completion.
+/// The batches that are queued or written, but not yet completed.
 #[derive(Default)]
 pub struct Unfinished {
     queues: Vec<Queue>,
@@ -38,7 +38,7 @@ pub struct Delivery {
 pub type Loaded = (Ticket, Result<Option<bytes::Bytes>, StoreError>);
 
 impl Unfinished {
-    /// Adds a batch that was submitted after all batches added before.
+    /// Adds a batch. Batches must be added in submission order.
     pub fn add(
         &mut self,
         shard: ShardId,
@@ -54,17 +54,17 @@ impl Unfinished {
         }
     }
 
-    /// Everything added so far is written: returns the completions that need no sync.
+    /// Call once all added batches are written. Returns the completions that need no sync.
     pub fn after_write(&mut self) -> Vec<Delivery> {
         self.take(Queue::up_to_the_first_synced, committed)
     }
 
-    /// Everything added so far is written and synced: returns all completions.
+    /// Call once all added batches are written and synced. Returns all completions.
     pub fn after_sync(&mut self) -> Vec<Delivery> {
         self.take(Queue::all, committed)
     }
 
-    /// Everything added so far has failed: returns the failures.
+    /// Call when the store has failed. Returns a failure for every unfinished batch.
     pub fn after_failure(&mut self, error: &StoreError) -> Vec<Delivery> {
         let failed = |ticket| Completion::Failed {
             ticket,

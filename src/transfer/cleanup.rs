@@ -5,19 +5,19 @@ use crate::layout::{Phase, View};
 
 #[derive(Debug, Default)]
 pub struct Cleanup {
-    /// The view of the last pass, if the pass delivered all records that it found.
+    /// The layout view of the last cleanup pass, if that pass delivered all records that it found.
     done: Option<View>,
 }
 
 impl Cleanup {
-    /// A pass is due after each layout change. Records that arrive later come from nodes with an older layout, and can't
-    /// be told from the records of a fallback: a member with hints waits until it has none.
+    /// Whether a cleanup pass is due, as after each layout change. Records that arrive later, from nodes with an older
+    /// layout, look like the records of a fallback, so a member repeats the pass only while it has no hints.
     pub fn is_due(&self, view: View, is_member: bool, has_hints: bool) -> bool {
         let has_changed = view.epoch > 1 && view.phase == Phase::Stable;
         has_changed && (self.done != Some(view) || !(is_member && has_hints))
     }
 
-    /// Returns the epoch in which the node is drained, or 0. Only a pass that finds no record proves it drained.
+    /// Ends a cleanup pass. Returns the epoch in which the node is drained, or 0. Drained means the pass found nothing.
     pub fn passed(&mut self, view: View, pass: Delivered) -> u64 {
         self.done = (pass.tried == pass.delivered).then_some(view);
         if pass.tried == 0 { view.epoch } else { 0 }

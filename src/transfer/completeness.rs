@@ -1,4 +1,4 @@
-//! Whether a store has every acknowledged write: its store state, and the rebuild that makes it complete.
+//! Whether a store has every acknowledged write: the store state, and the rebuild that makes the store complete.
 //!
 //! ```text
 //!   rebuilding ── no slice is missing: complete ──► unsaved ── the state is saved: end ──► replies to all reads
@@ -12,13 +12,13 @@ use crate::repair::Exchanged;
 use crate::ring::Ring;
 use crate::store::{SliceId, StoreAge};
 
-/// The store state and the progress of the rebuild. A detected loss changes both at once.
+/// The store state and the progress of the rebuild. When data loss is detected, both change together.
 #[derive(Debug)]
 pub struct Completeness {
     node: NodeId,
-    /// May not be saved yet.
+    /// The current store state, which may not be saved yet.
     pub store_state: StoreState,
-    /// The rebuild's progress with the other owners.
+    /// Which records of the other owners the rebuild has merged so far.
     pub progress: Rebuild,
     is_rebuilding: bool,
 }
@@ -38,12 +38,12 @@ impl Completeness {
         }
     }
 
-    /// Whether the store started empty or was rolled back, and no saved store state says yet that it is complete.
+    /// Whether the store started empty or was rolled back, and has not been saved as complete since.
     pub fn is_rebuilding(&self) -> bool {
         self.is_rebuilding
     }
 
-    /// Takes the age that a peer remembers of this store. Returns whether the rebuild begins again.
+    /// Checks the age that a peer remembers of this store. Returns whether the rebuild has to start over.
     pub fn check(&mut self, remembered: StoreAge) -> bool {
         let has_lost = self.store_state.check(remembered);
         if has_lost {
@@ -71,7 +71,7 @@ impl Completeness {
         self.progress.state(slice, owners, w, layout.lost())
     }
 
-    /// Sets the store complete if all its slices are. Returns true if so: the store state has to be saved then.
+    /// Marks the store complete if all its slices are complete. If true is returned, the caller saves the store state.
     pub fn complete(&mut self, ring: &Ring) -> bool {
         let mut slices = ring.slices_of(self.node, self.node).into_iter();
         if !self.is_rebuilding
@@ -86,7 +86,7 @@ impl Completeness {
         true
     }
 
-    /// Notes that the store state is saved. The store keeps rebuilding if a loss was found meanwhile.
+    /// Notes that the store state is saved. The store keeps rebuilding if data loss was detected during the save.
     pub fn end(&mut self) {
         self.is_rebuilding = !self.store_state.is_complete;
     }

@@ -1,7 +1,7 @@
 //! The transfers of the slices that a node gains in a layout change (REPLICATION.md, section 9).
 //!
-//! Once an old owner has reached the copying phase, it counts for no write that the new owners may miss. So a new owner
-//! needs only the records, read after that point, of enough old owners that one of them has each earlier write.
+//! Once an old owner is in the copying phase, its reply counts only for writes that also go to the new owners. A new
+//! owner therefore only has to copy from enough old owners in that phase that each earlier write is on one of them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,7 +20,7 @@ pub struct Rebalance {
     epoch: u64,
     /// By slice, the old owners whose records are merged, and whether each owner could read all its records.
     merged: BTreeMap<SliceId, BTreeMap<NodeId, bool>>,
-    /// The peers whose records were asked for, with or without success.
+    /// The peers from which this node has tried to pull records, with or without success.
     asked: BTreeSet<NodeId>,
 }
 
@@ -30,7 +30,7 @@ impl Rebalance {
         gained(ring, node).map(|moved| moved.slice).collect()
     }
 
-    /// The old owners of the gained slices that are not force-removed.
+    /// The old owners of the slices that a node gains, except force-removed owners.
     pub fn sources(ring: &Ring, list: &MemberList, node: NodeId) -> BTreeSet<NodeId> {
         let sources = gained(ring, node).flat_map(|moved| moved.from);
         sources.filter(|source| !list.is_lost(*source)).collect()
@@ -44,8 +44,8 @@ impl Rebalance {
         self.follow(epoch);
         self.asked.insert(peer);
         if exchanged.state != RebuildState::Complete || !exchanged.knows_all {
-            // The peer may have lost writes that it had acknowledged, or has slices of a bucket that this node has not
-            // heard of.
+            // The peer may have lost writes that it had acknowledged, or the peer has slices of a bucket that this node
+            // does not know.
             return;
         }
         for slice in &exchanged.readable {
@@ -78,10 +78,10 @@ impl Rebalance {
         missing.count()
     }
 
-    /// Of n old owners, any n − w + 1 include one that has a given write. Once all old owners are merged or
-    /// force-removed, the transfer is complete even if some records were corrupt: no other source is left.
+    /// Any n − w + 1 of the n old owners include an owner of each acknowledged write. Once every old owner is copied
+    /// from or force-removed, the transfer is complete even if some records were corrupt: no other source is left.
     ///
-    /// A request may have used a lower w. So each old owner is asked once, but blocks nothing if it is down.
+    /// A write may have used a lower w, so each old owner is tried once. An old owner that is down blocks nothing.
     fn has_copied(&self, moved: &Move, ring: &Ring, list: &MemberList) -> bool {
         let merged = self.merged.get(&moved.slice);
         let merged = |owner: &NodeId| merged.and_then(|merged| merged.get(owner)).copied();

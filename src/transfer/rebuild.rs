@@ -6,8 +6,8 @@
 //! ```
 //!
 //! An acknowledged write is on w owners. If an empty store replied "not found", a read quorum could consist of that
-//! store and the owners that missed the write. So a rebuilding store serves no read of a slice until it has merged the
-//! records of enough owners that one of them must have the write.
+//! store and the owners that missed the write. A rebuilding store therefore serves no read of a slice until it has
+//! merged the records of enough owners that one of them must have the write.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,19 +16,19 @@ use crate::node::NodeId;
 use crate::repair::Exchanged;
 use crate::store::SliceId;
 
-/// The progress of a rebuilding store with the other owners.
+/// The progress of a rebuild: which records of the other owners the store has merged.
 #[derive(Clone, Debug)]
 pub struct Rebuild {
     node: NodeId,
-    /// Whether the store is known to have lost writes. Otherwise the whole cluster may be new.
+    /// Whether the store is known to have lost writes. If not, the store may be empty because the cluster is new.
     has_lost: bool,
     /// By peer, whether its store was rebuilding when it last connected.
     peers: BTreeMap<NodeId, bool>,
-    /// The peers that had nothing to merge when they connected.
+    /// The peers that had no records when they connected.
     empty: BTreeSet<NodeId>,
-    /// The force-removed peers. The layout shows a removal only after the next commit, which may wait for this store.
+    /// The force-removed peers. The layout shows a removal only after a commit, which may be waiting for this rebuild.
     pub removed: BTreeSet<NodeId>,
-    /// By slice, the peers whose records are merged, and whether each peer was complete and could read all its records.
+    /// By slice, the peers whose records are merged, and whether each peer's store was complete and fully readable.
     merged: BTreeMap<SliceId, BTreeMap<NodeId, bool>>,
 }
 
@@ -37,7 +37,7 @@ pub struct Rebuild {
 pub enum SliceState {
     /// The slice may lack an acknowledged write.
     Missing,
-    /// The slice has the records of all owners that were ever up, and these owners may be rebuilding too.
+    /// The slice has the records of all owners that were ever up, but these owners may be rebuilding too.
     First,
     /// The slice has every acknowledged write.
     Complete,
@@ -70,12 +70,12 @@ impl Rebuild {
         }
     }
 
-    /// Notes the end of an exchange. An exchange that began before the loss was known may have missed a queued write.
+    /// Notes the end of an exchange. An exchange from before the data loss was detected may have missed a queued write.
     pub fn exchanged(&mut self, peer: NodeId, exchanged: &Exchanged) {
         if !exchanged.includes_queued {
             return;
         }
-        // A rebuilding peer may be complete later, with records that it did not have yet.
+        // A peer that was rebuilding may become complete later, with records that this exchange did not get.
         let was_complete = exchanged.state == RebuildState::Complete;
         for slice in &exchanged.readable {
             let were_all = was_complete && exchanged.complete.contains_key(slice);
@@ -83,17 +83,17 @@ impl Rebuild {
         }
     }
 
-    /// Notes that a peer's readable records of a slice are merged, and whether these were all its records.
+    /// Notes that a peer's readable records of a slice are merged. `were_all` says that the peer had no other records.
     fn merged(&mut self, slice: SliceId, peer: NodeId, were_all: bool) {
         let merged = self.merged.entry(slice).or_default();
         *merged.entry(peer).or_default() |= were_all;
     }
 
-    /// The state of a slice with these owners, of which `w` have each write.
+    /// The rebuild state of a slice with these owners, where each acknowledged write is on `w` owners.
     ///
-    /// Of n owners, any n − w + 1 include one that has a given write. Rebuilding stores don't count: they may have lost
-    /// the write. Once all other owners are merged or force-removed, the slice is complete even if some records were
-    /// corrupt: no other source is left.
+    /// Any n − w + 1 of the n owners include an owner of each acknowledged write. A rebuilding owner does not count,
+    /// since it may have lost the write. Once every other owner is copied from or force-removed, the slice is complete
+    /// even if some records were corrupt: no other source is left.
     pub fn state(
         &self,
         slice: SliceId,

@@ -6,8 +6,8 @@
 //!   store, start 6 ◄─ handshake: "your store had the age 7.4" ── peer          → it is rebuilt
 //! ```
 //!
-//! A store that was restored from a copy can't notice the rollback alone. So a store saves its age before a peer hears
-//! of it, and each peer saves the ages that it has heard in its own store state.
+//! A store that was restored from a backup can't detect the rollback by itself. Each store therefore saves its age
+//! before telling a peer, and each peer saves the ages of other stores in its own store state.
 
 use std::collections::BTreeMap;
 
@@ -21,25 +21,25 @@ use crate::message::{DecodeError, Kind, decode, encode};
 use crate::node::{IncarnationId, NodeId, StoreId};
 use crate::store::StoreAge;
 
-/// The saved state of a store. An empty store has none.
+/// The saved state of a store. An empty store has no saved state.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoreState {
     /// Whether the store has every acknowledged write of its slices.
     pub is_complete: bool,
-    /// Whether the store is known to have lost writes: then its cluster is not new.
+    /// Whether the store is known to have lost writes, which also proves that the cluster is not new.
     pub has_lost: bool,
-    /// The epoch that the node followed when it may have lost a vote on a later layout.
+    /// The epoch in which the store was rebuilt after data loss. The node may have lost its vote on the next layout.
     pub lost_vote_after: u64,
-    /// The last age of each recent start, with the current start last.
+    /// The last age that the store reached in each recent run of the node, with the current run last.
     starts: Vec<StoreAge>,
-    /// Other stores of this node that peers have remembered. This store was rebuilt after it had heard of each.
+    /// Earlier stores of this node that peers have reported. Each report has caused a rebuild of this store.
     replaced: Vec<StoreId>,
     /// The last known age of each peer's store.
     peers: BTreeMap<NodeId, StoreAge>,
 }
 
 impl StoreState {
-    /// Its key in the family of node metadata.
+    /// The key of the store state in the column family of node metadata.
     pub const KEY: &'static [u8] = b"store-mark";
 
     pub fn to_bytes(&self) -> Bytes {
@@ -73,8 +73,8 @@ impl StoreState {
         self.starts.last().copied()
     }
 
-    /// Counts an exchange. Returns the new age for the peer; `None` for an incomplete store, since any copy of that
-    /// store knows by itself that it may lack writes.
+    /// Advances the store's age for an exchange, and returns the new age to send to the peer. `None` for an incomplete
+    /// store: a backup of such a store already records that it may lack writes.
     pub fn begin_exchange(&mut self) -> Option<StoreAge> {
         let last = self.starts.last_mut().filter(|_| self.is_complete)?;
         last.exchanges += 1;
@@ -86,15 +86,15 @@ impl StoreState {
         self.peers.get(&peer).copied()
     }
 
-    /// Notes the age of a peer's store. Returns whether the age has changed. A late request does not lower the age:
-    /// otherwise a copy of the store from the time in between would go undetected.
+    /// Notes the age of a peer's store. Returns whether the age has changed. A late request never lowers the age:
+    /// otherwise the restore of a backup taken between the two ages would go undetected.
     pub fn hear(&mut self, peer: NodeId, age: StoreAge) -> bool {
         let is_late = self.of(peer).is_some_and(|known| age.is_before(known));
         !is_late && self.peers.insert(peer, age) != Some(age)
     }
 
-    /// Checks the age that a peer remembers of this node's store. Returns whether the store has lost writes since: it
-    /// started empty, or was replaced by an older copy.
+    /// Checks the age that a peer remembers of this node's store. Returns whether the store has lost writes since that
+    /// age, because the store started empty or was replaced by an older copy.
     pub fn check(&mut self, remembered: StoreAge) -> bool {
         let Some(now) = self.age() else {
             return false;
@@ -124,9 +124,9 @@ impl StoreState {
         true
     }
 
-    /// Checks another store that a peer remembers of this node. An unknown store may be the successor of this one.
+    /// Handles a peer that remembers a different store for this node. An unknown store may be newer than this store.
     fn check_other(&mut self, store: StoreId) -> bool {
-        // The peer means the node that had this address before.
+        // The peer remembers the store of another node, which had this node's address before.
         if self.peers.values().any(|age| age.store == store) {
             return false;
         }
@@ -145,8 +145,8 @@ impl StoreState {
         is_news
     }
 
-    /// Whether a layout predates the store's loss. A peer that remembers this store shared a layout with the node, so a
-    /// single-member epoch 1 comes from the configuration. In a later epoch the other members may really be lost.
+    /// Whether `layout` is only the configured single-member epoch 1, though a peer has proved that this node lost the
+    /// store of a larger cluster. In a later epoch, a single member may really be the only survivor.
     pub fn is_behind(&self, layout: &Layout) -> bool {
         self.has_lost && layout.members().len() == 1 && layout.view().epoch == 1
     }

@@ -1,4 +1,4 @@
-//! Utilities without any knowledge of the store.
+//! General utilities that know nothing about the store.
 
 mod restart_budget;
 mod unordered_map;

@@ -1,5 +1,5 @@
-//! The restart budget of an actor: a core actor restarts at once, an extension with exponential backoff, and neither
-//! after too many failures.
+//! The restart budget of an actor. A core actor restarts at once, and an extension restarts with exponential backoff.
+//! No actor is restarted after too many failures within the window.
 //!
 //! ```text
 //!   failure ─ 100 ms ─► failure ─ 200 ms ─► failure ─ 400 ms ─► … ─ 10 s ─► one too many: the end

@@ -1,7 +1,7 @@
-//! Hash map without iteration, so that its order can't leak.
+//! A hash map that can't be iterated, so that no behaviour depends on the hash order.
 //!
-//! It finds a key in a tenth of the time that a tree needs, and the hot path looks every key up several
-//! times. The hash is seeded, so that clients can't choose keys that collide.
+//! A hash map finds a key ten times faster than a tree, and the hot path looks every key up several times. The hash is
+//! seeded, so that clients can't choose keys that collide.
 
 #![allow(clippy::disallowed_types)]
 
@@ -18,7 +18,7 @@ pub(crate) struct UnorderedMap<K, V> {
     entries: HashMap<K, V, Seed>,
 }
 
-/// Without a seed: for keys that no client chooses.
+/// The default map has no hash seed: use it only for keys that clients can't choose.
 impl<K: Eq + Hash, V> Default for UnorderedMap<K, V> {
     fn default() -> Self {
         Self::seeded(0)
@@ -88,8 +88,8 @@ impl BuildHasher for Seed {
     }
 }
 
-/// Hasher that uses the hash of the earlier pieces as the seed for the next: one short call per key, whereas the
-/// streaming hasher would first clear half a kilobyte.
+/// Hasher that seeds the hash of each piece of a key with the hash of the earlier pieces. Hashing a key takes one short
+/// xxh3 call, whereas xxh3's streaming hasher would first clear half a kilobyte.
 struct Xxh3Hasher(u64);
 
 impl Hasher for Xxh3Hasher {
@@ -97,7 +97,7 @@ impl Hasher for Xxh3Hasher {
         self.0 = xxh3_64_with_seed(bytes, self.0);
     }
 
-    /// A multiplication by the golden ratio, folded, mixes a number well enough (Knuth, volume 3, section 6.4).
+    /// Mixes a number by a folded multiplication with the golden ratio (Knuth, volume 3, section 6.4).
     fn write_u64(&mut self, number: u64) {
         let product = u128::from(self.0 ^ number) * 0x9e37_79b9_7f4a_7c15;
         self.0 = (product >> 64) as u64 ^ product as u64;

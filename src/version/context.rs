@@ -24,21 +24,21 @@ const FORMAT: u8 = 1;
 const BODY_AT: usize = CONTEXT_LEN_MIN;
 const FIELDS: u32 = 4;
 
-/// The most bytes of a context apart from its dots and dedup ids.
+/// The maximum encoded size of a context, not counting its dots and dedup ids.
 const REST_LEN: usize = 24;
 
-/// The dots that a client has seen, and the greatest stamp among them.
+/// The dots that a client has seen, and the greatest stamp of those writes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Context {
     pub history: History,
     pub stamp: Stamp,
-    /// Ids that a write with this context adds to the record's dedup ids, besides the ids of the versions it replaces:
-    /// the dedup ids that the client has seen, and the ids of retried writes among the dots. After a read of a buffered
-    /// bucket or of too few owners, also the ids of all other values.
+    /// Ids that a write with this context adds to the record's dedup ids, besides the ids of the versions it replaces.
+    /// The set holds the dedup ids that the client has read, and the ids of the retried writes that the context covers.
+    /// After a read of a buffered bucket or of too few owners, the set also holds the ids of all other values read.
     pub dedup_ids: DedupIds,
 }
 
-/// The cluster's secret, which keys the signatures of contexts. `Debug` hides it.
+/// The cluster's secret, with which contexts are signed. `Debug` does not print the secret.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ContextSecret(pub(super) [u8; 16]);
 
@@ -123,7 +123,7 @@ impl Context {
         }))
     }
 
-    /// The encoded length, or a little more.
+    /// An upper bound on the context's encoded length.
     fn encoded_len_max(&self) -> usize {
         BODY_AT + self.history.len() * DOT_LEN_MAX + REST_LEN + self.dedup_ids.encoded_len()
     }

@@ -1,8 +1,8 @@
 //! Dedup ids: the ids of superseded writes, whose versions were replaced or deleted (REPLICATION.md, section 3,
 //! "Retries").
 //!
-//! A retried write may have left a version that no context names. Its id among a record's dedup ids makes that version
-//! obsolete in every merge.
+//! A retried write may have left a duplicate version that no context covers. Every merge drops such a version if the
+//! write's id is among the record's dedup ids.
 
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -11,7 +11,7 @@ use super::{Dot, RequestId};
 use crate::failpoints::{self, PlantedBug};
 use crate::limits::DEDUP_IDS_MAX;
 
-/// 64-bit hash of a request id: enough, since ids are compared within one key.
+/// A 64-bit hash of a request id. 64 bits are enough, since ids are compared only within one key.
 type ShortId = u64;
 
 const SHORT_ID_LEN: usize = size_of::<ShortId>();
@@ -24,7 +24,7 @@ pub struct DedupIds {
     retried: Retried,
 }
 
-/// Writes that can no longer have an unknown attempt, and so need no dedup id.
+/// Writes of which no unknown retry can arrive any more, and which therefore need no dedup id.
 #[derive(Debug)]
 pub struct EndedWrites(Vec<ShortId>);
 
@@ -50,7 +50,7 @@ impl DedupIds {
         self.ids().contains(&id) || self.retried.ids().any(|retried| retried == id)
     }
 
-    /// The number of ids, not counting older ones that are only pinned.
+    /// The number of dedup ids, not counting evicted ids that remain only because they are pinned.
     pub fn len(&self) -> usize {
         self.len
     }
@@ -59,12 +59,12 @@ impl DedupIds {
         self.len == 0 && self.retried.is_empty()
     }
 
-    /// Adds a write. Returns the number of ids evicted; the oldest is evicted first.
+    /// Adds a write's id. Returns the number of ids evicted; the oldest id is evicted first.
     pub fn insert(&mut self, request: RequestId) -> usize {
         self.push(short(request))
     }
 
-    /// Protects the id of a retried write from eviction. `dot` is the dot of one of its attempts.
+    /// Protects the id of a retried write from eviction. `dot` is the dot of one attempt of the write.
     pub fn pin(&mut self, request: RequestId, dot: Dot) {
         if !failpoints::is_planted(PlantedBug::EvictRetriedDedupIds) {
             self.retried.insert(short(request), dot);
@@ -76,25 +76,25 @@ impl DedupIds {
         self.retried.join(&other.retried);
     }
 
-    /// Unpins the writes that can no longer have an unknown attempt.
+    /// Unpins the ids of writes of which no unknown retry can arrive any more.
     pub fn unpin(&mut self, has_ended: impl Fn(Dot) -> bool) {
         self.retried.retain(|_, dot| !has_ended(dot));
     }
 
-    /// Adds writes. Returns the number of ids evicted.
+    /// Adds the ids of these writes. Returns the number of ids evicted.
     pub fn extend(&mut self, requests: &[RequestId]) -> usize {
         requests.iter().map(|request| self.insert(*request)).sum()
     }
 
-    /// Adds the ids of another set as the newest. Returns the number of ids evicted.
+    /// Adds the ids of another set as the newest ids. Returns the number of ids evicted.
     pub fn join(&mut self, other: &Self) -> usize {
         self.pin_all(other);
-        // Without this filter, one push could evict an id that a later push adds again.
+        // Skip the ids that are already present, or one push could evict an id that a later push adds again.
         let news = self.news_of(other);
         news.ids().iter().map(|id| self.push(*id)).sum()
     }
 
-    /// Adds the ids of another set as the oldest, up to the capacity. Returns the number left out.
+    /// Adds the ids of another set as the oldest ids, up to the capacity. Returns the number of ids left out.
     pub fn join_older(&mut self, other: &Self) -> usize {
         let mut joined = self.news_of(other);
         let dropped = self.ids().iter().map(|id| joined.push(*id)).sum();
@@ -141,7 +141,7 @@ impl DedupIds {
         count + SHORT_ID_LEN * self.len + self.retried.encoded_len()
     }
 
-    /// Encodes the ids, eight bytes each. If any are pinned, a leading byte counts them, and their entries come last.
+    /// Encodes the ids, eight bytes each. If any ids are pinned, a leading byte counts them, and they come last.
     pub(super) fn to_bytes(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(self.encoded_len());
         if !self.retried.is_empty() {
@@ -199,8 +199,8 @@ impl DedupIds {
     }
 }
 
-/// Hashes an id, since half of its bytes need not be random: some kinds of ids begin with the time, or
-/// end with the machine.
+/// Shortens a request id by hashing. Truncating would not be safe: some kinds of ids begin with a timestamp, or end
+/// with a machine id.
 fn short(RequestId(id): RequestId) -> ShortId {
     xxh3_64(&id)
 }

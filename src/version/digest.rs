@@ -1,4 +1,4 @@
-//! Record digest: equal for records that merging would not change.
+//! Record digest: two records have the same digest if merging them would change neither record.
 
 use std::fmt;
 
@@ -37,7 +37,7 @@ impl Digest {
     }
 }
 
-/// Adds the aliases of versions with repeated attempts; a record without any adds nothing.
+/// Adds the aliases (dots of retries) of the versions to the hashed bytes; adds nothing if there are no aliases.
 fn push_attempts(bytes: &mut Vec<u8>, versions: &[Version]) {
     let repeated = versions.iter().enumerate();
     for (at, version) in repeated.filter(|(_, version)| version.repeated) {

@@ -11,8 +11,8 @@
 //!     dedup ids ]                         8 bytes each
 //! ```
 //!
-//! Format and tags are stored, so their meaning never changes. The digest precedes the body, so that a
-//! replica can reply `Same` without decoding. A live dot is not repeated among the single dots.
+//! The format number and the tags are stored on disk, so their meaning must never change. The digest precedes the body,
+//! so that a replica can reply `Same` without decoding. A live dot is not repeated among the single dots.
 
 use bytes::Bytes;
 
@@ -32,10 +32,10 @@ pub(super) const RECORD_FIELDS: u32 = 4;
 pub(super) const VERSION_FIELDS: u32 = 8;
 const FIELDS_WITH_EXTRAS: u32 = 10;
 
-/// The most bytes of a version apart from its value and aliases.
+/// The maximum encoded size of a version, not counting its value and aliases.
 const VERSION_LEN_MAX: usize = 64;
 
-/// Bytes of the lengths of the lists of a small record.
+/// The bytes that the list headers take in a small record.
 const REST_LEN: usize = 8;
 
 impl Record {
@@ -61,7 +61,7 @@ impl Record {
         fields.bytes(&self.dedup_ids.to_bytes());
     }
 
-    /// The length without attributes, or a little more.
+    /// An upper bound on the encoded length, not counting attributes.
     fn encoded_len_max(&self) -> usize {
         let aliases = self.versions.iter().map(|version| version.aliases.len());
         let dots = self.history.len() + aliases.sum::<usize>();
@@ -120,7 +120,7 @@ impl Record {
         Ok(())
     }
 
-    /// Digest of an encoded record that was checked before; `None` if it is too short.
+    /// Digest of an encoded record that was checked before; `None` if the record is too short.
     pub fn digest_unchecked(bytes: &[u8]) -> Option<Digest> {
         let digest = bytes.get(DIGEST_AT..BODY_AT)?;
         digest.try_into().ok().map(Digest)

@@ -1,6 +1,6 @@
 //! Fields of stored records and sealed contexts in MessagePack.
 //!
-//! Every write encodes and decodes these fields, so they are read in place and written without an intermediate tree.
+//! Every write encodes and decodes these fields, so the fields are read in place, with no intermediate tree.
 
 use std::fmt::Display;
 
@@ -19,7 +19,7 @@ impl<'body> FieldReader<'body> {
         Self(body)
     }
 
-    /// The number of elements of a list that follows.
+    /// Reads the header of a list, and returns the list's number of elements.
     pub(super) fn list(&mut self) -> Result<u32, Malformed> {
         rmp::decode::read_array_len(&mut self.0).map_err(malformed)
     }
@@ -59,7 +59,7 @@ impl<'body> FieldReader<'body> {
         Ok(Dot { origin, counter })
     }
 
-    /// Counters, then single dots.
+    /// Reads a history: first the counters, then the single dots.
     pub(super) fn history(&mut self) -> Result<History, Malformed> {
         let mut history = History::new();
         for _ in 0..self.list()? {
@@ -77,7 +77,7 @@ impl<'body> FieldReader<'body> {
         id.map(RequestId).map_err(malformed)
     }
 
-    /// Attributes are rare and have many strings, so their derived decoding is good enough.
+    /// Reads attributes with the derived decoder, which is fast enough: attributes are rare, and mostly strings.
     pub(super) fn attributes(&mut self) -> Result<Option<Box<Attributes>>, Malformed> {
         if let Some((&NIL, rest)) = self.0.split_first() {
             self.0 = rest;
@@ -87,7 +87,7 @@ impl<'body> FieldReader<'body> {
         Ok(Some(Box::new(Attributes::deserialize(&mut reader)?)))
     }
 
-    /// Checks that nothing follows.
+    /// Checks that no bytes are left after the last field.
     pub(super) fn end(self) -> Result<(), Malformed> {
         match self.0.len() {
             0 => Ok(()),
@@ -96,7 +96,7 @@ impl<'body> FieldReader<'body> {
     }
 }
 
-/// The longest encoded dot, in bytes: two numbers of nine, and their marker.
+/// The longest encoded dot, in bytes: two numbers of nine bytes each, and a one-byte array marker.
 pub(super) const DOT_LEN_MAX: usize = 19;
 
 /// MessagePack's marker of no value.
@@ -148,7 +148,7 @@ impl FieldWriter {
         dots.for_each(|dot| self.dot(dot));
     }
 
-    /// Counters, then the single dots that pass the filter.
+    /// Writes a history: first the counters, then the single dots that pass `is_listed`.
     pub(super) fn history(&mut self, history: &History, is_listed: impl Fn(Dot) -> bool) {
         let covered = history.covered();
         self.dots(covered.map(|(origin, counter)| Dot { origin, counter }));

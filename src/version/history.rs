@@ -1,4 +1,4 @@
-//! Set of dots: for each origin all up to a counter, and single dots beyond.
+//! A set of dots. For each origin, the set has all dots up to a counter, plus single dots above the counter.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,8 +6,8 @@ use super::{Dot, Origin, VersionVector};
 
 /// The dots that a record or a client has seen.
 ///
-/// Kept canonical: no single dot at or below its origin's counter, and none that could be
-/// folded into it. Joining is commutative, associative and idempotent.
+/// A history is kept canonical: every single dot is above its origin's counter, with a gap in between. Joining
+/// histories is commutative, associative and idempotent.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct History {
     covered: VersionVector,
@@ -23,7 +23,7 @@ impl History {
         dot.counter <= self.up_to(dot.origin) || self.dots.contains(&dot)
     }
 
-    /// The counter up to which every dot of the origin is in the set; zero if none is.
+    /// The counter up to which every dot of the origin is in the set; zero if the first dot is missing.
     pub fn up_to(&self, origin: Origin) -> u64 {
         self.covered.get(origin).unwrap_or(0)
     }
@@ -58,7 +58,7 @@ impl History {
         }
     }
 
-    /// Removes these counters, unless they have grown.
+    /// Removes each of these counters, unless the history now has a higher counter for that origin.
     pub fn forget(&mut self, counters: &BTreeMap<Origin, u64>) {
         self.covered
             .retain(|dot| counters.get(&dot.origin) != Some(&dot.counter));
@@ -71,12 +71,12 @@ impl History {
             && other.dots.iter().all(|&dot| self.contains(dot))
     }
 
-    /// Whether every counter and every single dot is covered.
+    /// Whether `covers` is true for every counter and every single dot.
     pub fn is_within(&self, covers: impl Fn(Dot) -> bool) -> bool {
         self.beyond(covers).next().is_none()
     }
 
-    /// The counters and single dots that are not covered.
+    /// The counters and single dots for which `covers` is false.
     pub fn beyond(&self, covers: impl Fn(Dot) -> bool) -> impl Iterator<Item = Dot> {
         let counters = self.covered();
         let counters = counters.map(|(origin, counter)| Dot { origin, counter });

@@ -1,7 +1,7 @@
 //! Last-writer-wins merge (REPLICATION.md, section 8).
 //!
-//! Versions are compared by rank alone, not by history: the greatest stamp wins, at the same stamp a
-//! delete, then the greatest dot. Every write ranks above the versions that it replaces, so the order of
+//! Versions are compared by rank alone, not by history. The greatest stamp wins; on a tie a delete beats a value, and a
+//! remaining tie goes to the greatest dot. Every write ranks above the versions that it replaces, so the order of
 //! merges does not matter.
 
 use super::{Dot, Record, Stamp, Value, Version};
@@ -16,8 +16,7 @@ impl Version {
 }
 
 impl Record {
-    /// Keeps the winner of two records. Returns the number of values lost to a write that had not seen
-    /// them.
+    /// Keeps the winning version of two records. Returns the number of values that lost to a concurrent write.
     pub(super) fn merge_last_writers(&mut self, other: &Self) -> usize {
         let obsolete = self.obsolete_between(other);
         let news = other.versions.iter();
@@ -35,8 +34,8 @@ impl Record {
         own.chain(others).map(|version| version.dot).collect()
     }
 
-    /// Drops all versions but the winner. Returns the number of lost values, without other attempts of
-    /// the winner, which have the same value.
+    /// Drops all versions except the winner. Returns the number of values lost. Other attempts of the winning write
+    /// don't count as lost, since they have the same value.
     pub(super) fn keep_winner(&mut self, obsolete: &[Dot]) -> usize {
         let winner = self.versions.iter().max_by_key(|version| version.rank());
         let Some((dot, request)) = winner.map(|version| (version.dot, version.request)) else {

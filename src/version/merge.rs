@@ -6,14 +6,14 @@ use crate::failpoints::{self, PlantedBug};
 /// Values and dedup ids lost in an update of a record.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Losses {
-    /// Values that lost by last-writer-wins.
+    /// The number of values that lost a last-writer-wins conflict.
     pub values: usize,
-    /// Dedup ids evicted by newer ones.
+    /// The number of dedup ids evicted by newer ids.
     pub dedup_ids: usize,
 }
 
 impl Record {
-    /// Drops every version with a dot in the history, and joins the history.
+    /// Drops every version that has a dot in `seen`, and joins `seen` into the record's history.
     pub fn cover(&mut self, seen: &History) {
         let covered = |version: &Version| version.dots().any(|dot| seen.contains(dot));
         self.versions.retain(|version| !covered(version));
@@ -22,10 +22,10 @@ impl Record {
         }
     }
 
-    /// Drops the versions that a write replaces: those with an attempt in its context. Their ids and the context's
-    /// dedup ids are added to the record's dedup ids, except for the write's own id.
+    /// Drops the versions that a write replaces: the versions with a dot in the write's context. The ids of those
+    /// versions and the context's dedup ids are added to the record's dedup ids, except for the write's own id.
     ///
-    /// Under last-writer-wins, stamps alone decide, and only the history grows.
+    /// Under last-writer-wins, no version is dropped here, since stamps alone decide; only the history grows.
     pub fn replace(&mut self, context: &Context, own: RequestId, rule: ConflictRule) -> Losses {
         if rule == ConflictRule::Lww {
             self.history.join(&context.history);
@@ -48,7 +48,7 @@ impl Record {
         self.versions
             .retain(|version| !replaced.contains(&version.request));
         self.cover(&context.history);
-        // The ids replaced now are the newest, even if the context lists them among older ids.
+        // The ids of the versions just replaced count as the newest, even if the context lists them as older.
         let earlier = replaced
             .iter()
             .fold(drained_epoch, |dedup_ids, id| dedup_ids.without(*id));
@@ -59,8 +59,8 @@ impl Record {
         }
     }
 
-    /// Drops the versions that another replica lacks although it has processed them: they were replaced there.
-    /// Returns whether there were any. Their dots stay in the history.
+    /// Drops the versions that another replica has processed but no longer holds, since that replica has replaced them.
+    /// Returns whether any version was dropped. The dots of dropped versions stay in the history.
     pub fn drop_obsolete(&mut self, other: &Self, has_processed: impl Fn(Dot) -> bool) -> bool {
         let before = self.versions.len();
         self.versions.retain(|version| {
@@ -70,8 +70,8 @@ impl Record {
         self.versions.len() < before
     }
 
-    /// Covers a newly minted dot and all earlier dots of its origin, which has lost none of its dots on this key. A
-    /// delete leaves only this trace.
+    /// Adds a newly minted dot and all earlier dots of its origin to the history; a delete changes nothing else.
+    /// Covering the earlier dots is safe, because the minting shard has lost none of its writes to this key.
     pub fn see(&mut self, dot: Dot) {
         self.history.cover(dot.origin, dot.counter);
     }
@@ -99,8 +99,8 @@ impl Record {
 
     /// Merges another store's record of the same key.
     ///
-    /// Commutative, associative and idempotent in history and versions, as long as no dedup id is evicted. The order of
-    /// the dedup ids depends on the order of the merges.
+    /// The merge is commutative, associative and idempotent in history and versions, as long as no dedup id is evicted.
+    /// The order of the dedup ids depends on the order of the merges.
     pub fn merge(&mut self, other: &Self, rule: ConflictRule) -> Losses {
         if let Some(bug) = planted::merge_bug() {
             return self.merge_with(bug, other, rule);
@@ -124,7 +124,7 @@ impl Record {
         losses
     }
 
-    /// Removes the versions that either side has replaced, with all their attempts. Their ids become dedup ids.
+    /// Removes the versions that either record has replaced, aliases included, and adds their ids to the dedup ids.
     fn merge_siblings(&mut self, other: &Self) -> usize {
         let replaced = self.replaced_between(other);
         let known = self.dedup_ids.clone();
@@ -144,8 +144,8 @@ impl Record {
         self.join_dedup_ids(&other.dedup_ids, is_older) + self.dedup_ids.extend(&replaced)
     }
 
-    /// Joins the dedup ids of another record or a context. If its history is within this record's, its ids are older
-    /// and must not evict newer ones.
+    /// Joins the dedup ids of another record or a context. If this record's history includes the other history, the
+    /// other ids are older and must not evict this record's ids.
     fn join_dedup_ids(&mut self, others: &DedupIds, are_older: bool) -> usize {
         if are_older {
             return self.dedup_ids.join_older(others);
@@ -162,7 +162,7 @@ impl Record {
         own.chain(others).map(|version| version.request).collect()
     }
 
-    /// Adds a version, or joins its dots to another attempt of the same write.
+    /// Adds a version. If the record has another attempt of the same write, joins the two into one version.
     fn join_version(&mut self, version: &Version) {
         let mut versions = self.versions.iter_mut();
         match versions.find(|own| own.request == version.request) {
@@ -187,8 +187,8 @@ impl Version {
         dots.dedup();
         self.repeated |= dots.len() > 1;
         if other.dot > self.dot {
-            // The values are equal, unless a client has used one id for two values: then every replica keeps this
-            // value.
+            // Both attempts have the same value, unless a client has reused a request id for another value. Even in
+            // that case, every replica picks the same value here.
             self.value = other.value.clone();
         }
         self.dot = dots.pop().unwrap_or(self.dot);

@@ -2,18 +2,18 @@
 //!
 //! A record is a dotted version vector set, in place of the Dynamo paper's vector clock (Preguiça, Baquero, Almeida,
 //! Fonte, Gonçalves: "Brief Announcement: Efficient Causality Tracking in Distributed Storage Systems With Dotted
-//! Version Vectors", PODC 2012). Its dots are explicit:
+//! Version Vectors", PODC 2012). A record lists its dots explicitly:
 //!
 //! ```text
 //!   history   origin A: all up to 7      origin B: all up to 3, and 5
 //!   versions  (A,7) = "milk"   (B,5) = "eggs"         siblings: neither replaces the other
 //! ```
 //!
-//! A merge keeps a version that both sides hold, or that the other side has never seen. It drops a
-//! version that one side has seen and no longer holds, since that was replaced.
+//! A merge keeps a version that both records hold, or that the other record has never seen. A merge drops a version
+//! that one record has seen and no longer holds, since that version was replaced.
 //!
-//! A retried write may have several dots: they are aliases of one version, and replacing one replaces
-//! all. [`DedupIds`] hold the ids of replaced writes, for attempts that arrive later.
+//! A retried write may have several dots: the dots are aliases of one version, and a write that covers any alias
+//! replaces the version. [`DedupIds`] hold the ids of replaced writes, so that a late retry can't bring a value back.
 
 mod context;
 mod dedup_ids;

@@ -1,4 +1,4 @@
-//! Merges with a planted bug, kept out of the real merge.
+//! Variants of the merge with planted bugs, kept apart from the real merge code.
 
 use super::{ConflictRule, DedupIds, Losses, Record, Stamp, Version};
 use crate::failpoints::{self, PlantedBug};
@@ -14,7 +14,7 @@ const BUGS: [PlantedBug; 7] = [
     PlantedBug::KeepTheLowerStamp,
 ];
 
-/// The planted bug, if it affects merges.
+/// The active planted bug, if that bug affects merges.
 pub(super) fn merge_bug() -> Option<PlantedBug> {
     if !failpoints::ENABLED {
         return None;

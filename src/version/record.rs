@@ -10,40 +10,40 @@ use super::{
 use crate::failpoints::{self, PlantedBug};
 use crate::limits::DEDUP_IDS_MAX;
 
-/// The result of one write, with all its attempts.
+/// The value that one write has stored, with the dots of all attempts of the write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Version {
-    /// The dot of the write; the greatest dot if there were several attempts.
+    /// The dot of the write; the greatest dot if the write had several attempts.
     pub dot: Dot,
-    /// Dots of the other attempts, in order. A context that covers one of them covers the version.
+    /// The dots of the write's other attempts, in order. A context that covers any alias covers the version.
     pub aliases: Vec<Dot>,
-    /// True if any attempt but the first has written or found this version.
+    /// True if a retry of the write has created or found this version.
     pub repeated: bool,
     /// The client's id for the write.
     pub request: RequestId,
-    /// Time of the write for last-writer-wins; zero elsewhere.
+    /// The time of the write in a last-writer-wins bucket; zero in other buckets.
     pub stamp: Stamp,
     pub value: Value,
     pub extras: Extras,
 }
 
-/// Reserved fields of a version: replicas store and replicate them, but nothing sets or interprets them yet. They take
-/// no space while they are zero.
+/// Reserved fields of a version: replicas store and replicate them, but nothing sets or interprets them yet. The fields
+/// take no space while they are zero.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Extras {
-    /// Milliseconds since 1970; zero: never.
+    /// The expiry time in milliseconds since 1970; zero means that the value never expires.
     pub expires_ms: u64,
-    /// Zero: opaque bytes.
+    /// The type of the value; zero means opaque bytes.
     pub value_type: u64,
 }
 
 impl Version {
-    /// Dots of all attempts.
+    /// The dots of all attempts of the write.
     pub fn dots(&self) -> impl Iterator<Item = Dot> {
         std::iter::once(self.dot).chain(self.aliases.iter().copied())
     }
 
-    /// Whether an attempt has this dot.
+    /// Whether any attempt of the write has this dot.
     pub fn has(&self, dot: Dot) -> bool {
         self.dots().any(|own| own == dot)
     }
@@ -74,7 +74,7 @@ pub enum Value {
     Tombstone,
 }
 
-/// The siblings of a key and the dots that it has seen.
+/// The siblings of a key and the dots that the record has seen.
 ///
 /// The dots of every version are in the history; a dot in the history without a version was
 /// replaced or deleted. Versions are ordered by dot, so that equal records have equal bytes.
@@ -112,7 +112,7 @@ impl Record {
         self.versions.iter().filter(live)
     }
 
-    /// Ids of the last replaced writes.
+    /// The ids of the most recently replaced writes.
     pub fn dedup_ids(&self) -> &DedupIds {
         &self.dedup_ids
     }
@@ -143,15 +143,15 @@ impl Record {
         }
     }
 
-    /// The context for a read of versions that may not be synced yet, or for a read of too few owners. It includes the
-    /// request ids of all versions: nothing else links their dots to a retry.
+    /// The context for a read of versions that may not be synced yet, or for a read of too few owners. This context
+    /// includes the request ids of all versions, since only the id links a version to a retry of its write.
     pub fn context_with_ids(&self) -> Context {
         let mut context = self.context();
         if failpoints::is_planted(PlantedBug::NameNoUnsyncedId) {
             return context;
         }
         let first_attempts = self.live().filter(|version| !version.repeated);
-        // The ids of live retries stay; the oldest dedup ids are evicted.
+        // Leave room for the ids of live retried writes; only the oldest dedup ids may be evicted.
         let room =
             DEDUP_IDS_MAX.saturating_sub(self.live().filter(|version| version.repeated).count());
         for version in first_attempts.take(room) {
@@ -181,19 +181,19 @@ impl Record {
             .find(|version| version.request == request)
     }
 
-    /// Whether the record is a tombstone whose dots are all covered: it adds nothing to its owner's slice clock.
+    /// Whether the record is a tombstone whose dots all pass `covers`, and so adds nothing to the slice clock.
     pub fn is_purgeable(&self, covers: impl Fn(Dot) -> bool) -> bool {
         let by_time = failpoints::is_planted(PlantedBug::ForgetByTime);
         self.siblings() == 0 && (by_time || self.history.is_within(covers))
     }
 
-    /// Whether the record has dedup ids, and all its dots are covered.
+    /// Whether the record has dedup ids, and all its dots pass `covers`.
     pub fn has_prunable_dedup_ids(&self, covers: impl Fn(Dot) -> bool) -> bool {
         let keeps = failpoints::is_planted(PlantedBug::KeepTheDedupIds);
         !keeps && !self.dedup_ids.is_empty() && self.history.is_within(covers)
     }
 
-    /// All writes that the record names, if the attempts of every dot in its history have ended.
+    /// The ids of all writes in the record, if `has_ended` is true for every dot in the record's history.
     pub fn ended_writes(&self, has_ended: impl Fn(Dot) -> bool) -> Option<EndedWrites> {
         let live = self.versions.iter().map(|version| version.request);
         let have_ended = !self.history.is_empty() && self.history.is_within(has_ended);
@@ -210,7 +210,7 @@ impl Record {
         self.dedup_ids.unpin(has_ended);
     }
 
-    /// The counters of origins without a version.
+    /// The counters of the origins that have no version left in the record.
     pub fn replaced(&self) -> impl Iterator<Item = (Origin, u64)> {
         let counters = self.history.covered();
         counters.filter(|(origin, _)| {
@@ -219,7 +219,7 @@ impl Record {
         })
     }
 
-    /// Prunes the counters of origins without a version that pass `is_purgeable`. Returns whether any was pruned.
+    /// Prunes each counter that passes `is_purgeable` and whose origin has no version. Returns whether any was pruned.
     pub fn settle(&mut self, is_purgeable: impl Fn(Dot) -> bool) -> bool {
         let before = self.history.len();
         let replaced = self.replaced();
@@ -237,7 +237,7 @@ impl Record {
         }
     }
 
-    /// Whether this record has replaced a version that another one still holds.
+    /// Whether this record has replaced a version that another record still holds.
     pub fn replaces(&self, other: &Self) -> bool {
         let mut versions = other.versions.iter();
         versions.any(|version| self.has_replaced(version))

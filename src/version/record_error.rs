@@ -1,12 +1,12 @@
-//! Errors of encoded records.
+//! Errors in decoding a record.
 
 use super::encoding::{BODY_AT, FORMAT};
 use crate::limits::DEDUP_IDS_MAX;
 
-/// Invalid encoded record. It is neither served nor sent to other nodes.
+/// An invalid encoded record. Such a record is neither served to clients nor sent to other nodes.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
-    /// Fewer bytes than the header has.
+    /// The record is shorter than its header.
     #[error("a record of {len} bytes is under the minimum of {BODY_AT}")]
     TooShort { len: usize },
     /// Unsupported format.
@@ -17,7 +17,7 @@ pub enum RecordError {
     Checksum {
         /// The checksum in the record.
         stored: u32,
-        /// The checksum of its bytes.
+        /// The checksum computed from the record's bytes.
         computed: u32,
     },
     /// Unsupported kind of version.

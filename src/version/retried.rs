@@ -1,4 +1,4 @@
-//! Pinned dedup ids of retried writes: later writes don't evict them (REPLICATION.md, section 3, "Retries").
+//! Pinned dedup ids: the ids of retried writes, which later writes don't evict (REPLICATION.md, section 3, "Retries").
 
 use super::{Dot, Origin};
 use crate::limits::RETRIED_DEDUP_IDS_MAX;
@@ -6,7 +6,7 @@ use crate::limits::RETRIED_DEDUP_IDS_MAX;
 /// The encoded length of an entry: id, origin and counter.
 const ENTRY_LEN: usize = 24;
 
-/// Short request ids, each with the dot of one attempt; at most [`RETRIED_DEDUP_IDS_MAX`].
+/// Short request ids, each with the dot of one attempt of its write; at most [`RETRIED_DEDUP_IDS_MAX`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Retried(Vec<(u64, Dot)>);
 
@@ -19,7 +19,7 @@ impl Retried {
         self.0.iter().map(|(id, _)| *id)
     }
 
-    /// At the limit the oldest stay: retries cluster when a network partition starts, and reappear when it heals.
+    /// Adds an id. A full set keeps its oldest ids: retries from the start of a network partition reappear as it heals.
     pub(super) fn insert(&mut self, id: u64, dot: Dot) {
         if self.0.len() < RETRIED_DEDUP_IDS_MAX && self.ids().all(|own| own != id) {
             self.0.push((id, dot));
@@ -46,7 +46,7 @@ impl Retried {
         }
     }
 
-    /// `None` unless the bytes are one or more whole entries within the limit.
+    /// Decodes the entries; `None` if the bytes are not a whole number of entries, from one up to the limit.
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
         let entries = bytes.len() / ENTRY_LEN;
         if !bytes.len().is_multiple_of(ENTRY_LEN) || !(1..=RETRIED_DEDUP_IDS_MAX).contains(&entries)

@@ -8,8 +8,8 @@ use super::ContextSecret;
 use crate::node::ClusterId;
 use crate::version::SecretDigest;
 
-/// Domain separator. The signed bytes of a context begin with a bucket id and a key length. Parsed that way, this text
-/// has a key length larger than the input, so no digest equals the signature of a context.
+/// Domain separator. The signed bytes of a context begin with a bucket id and a key length. Parsed as a context, this
+/// text has an impossible key length, so no digest can equal the signature of a context.
 const PURPOSE: &[u8] = b"digest of the secret";
 
 impl ContextSecret {

@@ -1,7 +1,7 @@
-//! Recognition of a record that was written on top of another.
+//! Fast path for merges: recognizes a record that directly succeeds another record.
 //!
-//! Most merges are of this kind: a replica receives a write whose coordinator started from the same record. The result
-//! is then the newer record, and neither record has to be decoded and encoded again.
+//! In most merges, a replica receives a write whose coordinator had the same record as the replica. The result of such
+//! a merge is the newer record, so neither record has to be decoded and encoded again.
 
 use bytes::Bytes;
 
@@ -11,9 +11,9 @@ use super::{DedupIds, Dot, Losses, Origin, Record, RequestId, planted};
 use crate::limits::COUNTERS_KEPT_MAX;
 
 impl Record {
-    /// Returns the new dot and the losses of a merge whose result is known to be the newer record, in a bucket with
-    /// siblings. `None` if a full merge is needed. The older record's checksum must already be verified. The older
-    /// record leaves no dedup id if the attempts of all its dots have ended.
+    /// Checks whether merging two records yields just the newer record, in a bucket with siblings. Returns the new dot
+    /// and the merge's losses, or `None` if a full merge is needed. The older record's checksum must already be
+    /// verified. The older write needs no dedup id if `has_ended` is true for all dots of the older record.
     pub fn succeeds(
         newer: &Bytes,
         older: &Bytes,
@@ -27,7 +27,7 @@ impl Record {
         Some((newer.dot, losses))
     }
 
-    /// Whether a checked record has one value, few counters and no dedup id, as most do: it has nothing to prune.
+    /// Whether a verified record has nothing to prune: one value, few counters and no dedup id, like most records.
     pub(crate) fn is_plain(record: &Bytes) -> bool {
         Outline::of(record).is_some_and(|outline| {
             outline.covered.left as usize <= COUNTERS_KEPT_MAX && outline.dedup_ids.is_empty()
@@ -35,7 +35,7 @@ impl Record {
     }
 }
 
-/// A record with one version, which has one dot, and no single dots.
+/// The common shape of a record: one version without aliases, and a history without single dots.
 struct Outline<'record> {
     covered: Covered<'record>,
     dot: Dot,
@@ -97,7 +97,7 @@ impl<'record> Outline<'record> {
             true => merged = DedupIds::default(),
             false => dedup_ids = merged.insert(older.request),
         }
-        // Also true of a retry of the older write, which is no successor.
+        // A retry of the older write would pass the checks above, but is not a successor.
         let is_dedup_id = older.dedup_ids.contains(self.request) || self.request == older.request;
         (is_newer && !is_dedup_id && merged == self.dedup_ids).then_some(Losses {
             values: 0,
@@ -121,7 +121,7 @@ impl Covered<'_> {
         found.map_or(0, |own| own.counter)
     }
 
-    /// Whether no counter of the other list is greater. Both are in order, so one pass is enough.
+    /// Whether these counters are at least as high as the other list's. Both lists are sorted, so one pass is enough.
     fn includes(mut self, other: &Self) -> bool {
         let mut others = other.clone();
         others

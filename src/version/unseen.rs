@@ -3,8 +3,8 @@
 use super::{ConflictRule, Context, Record, Version};
 
 impl Record {
-    /// The values that a read with this context does not cover: they are not live, replaced or deleted in the cluster.
-    /// The cluster purges the history of values replaced long ago, so those values also count as unseen.
+    /// The values of this record that the cluster has never seen, judging by the context of a read from the cluster.
+    /// Values that were replaced long ago also count as unseen, since the cluster has purged their history.
     pub fn unseen(&self, read: &Context) -> impl Iterator<Item = &Version> {
         self.live().filter(|version| {
             !read.dedup_ids.contains(version.request)

@@ -6,8 +6,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{Dot, Origin};
 
-/// The greatest dot of each origin, sorted by origin. It is short, and is copied and compared far more often than it
-/// grows, so a list beats a tree. It is encoded as a map.
+/// The greatest dot of each origin, sorted by origin. The vector is short, and is copied and compared far more often
+/// than it grows, so a list is faster than a tree. The vector is encoded as a map.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct VersionVector(Vec<Dot>);
 
@@ -16,7 +16,7 @@ impl VersionVector {
         self.find(origin).ok().map(|at| self.0[at].counter)
     }
 
-    /// Raises the counter of the dot's origin, unless it is higher.
+    /// Raises the counter of the dot's origin to the dot's counter; a higher counter is left unchanged.
     pub(crate) fn raise(&mut self, dot: Dot) {
         match self.find(dot.origin) {
             Ok(at) => self.0[at].counter = dot.counter.max(self.0[at].counter),

@@ -1,5 +1,5 @@
-//! Measures what a new owner would save by ingesting SST files instead of batches. RocksDB alone writes 1 KB records in
-//! key order, until all are in synced tables (decision 61).
+//! Measures how much time a new owner would save by ingesting SST files instead of writing batches. The benchmark
+//! writes 1 KB records in key order directly to RocksDB, until all records are in synced tables (decision 61).
 
 use std::error::Error;
 use std::path::Path;
@@ -10,7 +10,7 @@ use rocksdb::{DB, Options, SstFileWriter, WriteBatch};
 const RECORDS: u32 = 250_000;
 const VALUE_LEN: usize = 1000;
 
-/// The records of one transfer step, and of one slice.
+/// The number of records in one transfer step, and in one slice.
 const BATCH: usize = 200;
 const TABLE: usize = 10_000;
 

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use super::image::{Image, flipped};
 use cartwheel::store::{Batch, Family};
 
-/// `current` is always `synced` plus the tail.
+/// A simulated disk. `current` always equals `synced` plus the unsynced batches.
 #[derive(Debug, Default)]
 pub(super) struct Disk {
     synced: Image,
@@ -42,8 +42,8 @@ impl Disk {
         }
     }
 
-    /// Loses the unsynced batches except the first `keep`, so that no gap arises. The next open makes the kept batches
-    /// durable, so nothing is left unsynced.
+    /// Drops all unsynced batches except the first `keep`, so that the log has no gap. The kept batches count as
+    /// synced, because the next open makes them durable.
     pub(super) fn crash(&mut self, keep: usize) {
         self.tail.truncate(keep);
         self.sync();

@@ -15,7 +15,7 @@ pub struct Image {
 }
 
 impl Image {
-    /// Applies all of a batch, in its order.
+    /// Applies all changes of a batch, in order.
     pub fn apply(&mut self, batch: &Batch) {
         for entry in batch.entries() {
             let family = self.families.entry(entry.family).or_default();
@@ -26,7 +26,7 @@ impl Image {
         }
     }
 
-    /// Takes one family from an earlier image, as after a loss of the logs.
+    /// Resets one column family to its state in an earlier image, as happens when the logs are lost.
     pub fn roll_back(&mut self, family: Family, earlier: &Self) {
         let entries = earlier.families.get(&family).cloned();
         self.families.insert(family, entries.unwrap_or_default());
@@ -51,7 +51,7 @@ impl Image {
         from: &[u8],
         until: &[u8],
     ) -> impl Iterator<Item = (Bytes, Bytes)> {
-        // `range` panics on inverted bounds; the store's contract treats them as empty.
+        // `range` panics on inverted bounds; the store's contract treats them as an empty range.
         let family = self.families.get(&family).filter(|_| from < until);
         let bounds = (Bound::Included(from), Bound::Excluded(until));
         let entries = family

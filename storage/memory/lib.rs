@@ -6,9 +6,8 @@
 //!                                        end, no gaps
 //! ```
 //!
-//! In `Immediate` mode a batch takes all steps at once and completes within `submit`; in `Manual` mode
-//! the caller triggers each step. No sink is called while the store's lock is held, so a sink may call
-//! the store.
+//! In `Immediate` mode a batch is written, synced and completed within `submit`; in `Manual` mode the caller triggers
+//! each step. No sink is called while the store's lock is held, so a sink may call the store.
 
 mod disk;
 mod image;
@@ -27,13 +26,13 @@ use self::state::{Load, State, Wanted};
 
 pub use image::Image;
 
-/// The trigger of a batch's steps.
+/// When the store writes, syncs and completes batches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MemoryMode {
-    /// At once: `submit` writes, syncs and completes, `load` completes.
+    /// `submit` writes, syncs and completes a batch before it returns; `load` also completes before it returns.
     Immediate,
-    /// By calls of `write_queued`, `sync` and `read_queued`. Call them from one thread, or completions
-    /// may be reordered.
+    /// The caller drives the store with `write_queued`, `sync` and `read_queued`. Call these methods from one thread,
+    /// or completions may be reordered.
     Manual,
 }
 
@@ -49,8 +48,8 @@ impl MemoryStore {
         Self { state }
     }
 
-    /// Opens the store as a starting node does, and returns its identity: an empty store gets the wanted
-    /// one. The state of an earlier opening, including its failure, is discarded.
+    /// Opens the store as a starting node does, and returns the store's identity. An empty store gets the `wanted`
+    /// identity. Any state from an earlier open, including a failure, is discarded.
     pub fn open(&self, wanted: Identity) -> Result<Identity, MemoryOpenError> {
         self.state().open(wanted)
     }
@@ -65,7 +64,7 @@ impl MemoryStore {
         count
     }
 
-    /// Syncs the written batches, completes those that wait for it, and returns the number synced.
+    /// Syncs the written batches, completes the batches that wait for a sync, and returns the number synced.
     pub fn sync(&self) -> usize {
         let mut state = self.state();
         let count = state.unsynced();
@@ -103,14 +102,14 @@ impl MemoryStore {
         self.state().unsynced()
     }
 
-    /// Crashes the node: of the unsynced batches only the first `keep` survive. A killed process keeps
-    /// all (`usize::MAX`), a power cut any number. Operations in flight get no completion.
+    /// Crashes the node: of the unsynced batches only the first `keep` survive. Pass `usize::MAX` for a killed process,
+    /// and any number for a power cut. Operations in flight never complete.
     pub fn crash(&self, keep: usize) {
         self.state().crash(keep);
     }
 
     /// Makes the next operation of this kind fail. A failed write or sync fails the store until it is reopened; a
-    /// failed read or open affects only that operation. Calls accumulate.
+    /// failed read or open affects only that operation. Each call adds one failure.
     pub fn fail_next(&self, operation: StoreOperation) {
         self.state().fail_next(operation);
     }
@@ -121,17 +120,17 @@ impl MemoryStore {
         self.state().corrupt(family, key, at)
     }
 
-    /// Sets whether `peek` finds nothing, so that every read has to load.
+    /// If `cold` is true, `peek` always misses, so that every read has to use `load`.
     pub fn set_cold(&self, cold: bool) {
         self.state().set_cold(cold);
     }
 
-    /// The contents of a copy of the store's directory, including unsynced batches.
+    /// Returns the store's contents including unsynced batches, as a copy of a store's directory would.
     pub fn snapshot(&self) -> Image {
         self.state().snapshot()
     }
 
-    /// Crashes the node and replaces the store's contents by an image: a rollback, or a clone of another
+    /// Crashes the node and replaces the store's contents with an image, to simulate a rollback or a clone of another
     /// store.
     pub fn restore(&self, image: Image) {
         self.state().restore(image);
@@ -143,7 +142,7 @@ impl MemoryStore {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        // The state is consistent between calls, even after a panic elsewhere.
+        // Ignore a poisoned lock: the state is consistent between calls, even after a panic elsewhere.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -192,7 +191,7 @@ pub enum MemoryOpenError {
     /// An injected failure.
     #[error(transparent)]
     Failed(#[from] StoreError),
-    /// The store has another identity, or an unreadable one.
+    /// The store's identity belongs to another node or cluster, or is unreadable.
     #[error(transparent)]
     Identity(#[from] IdentityError),
 }

@@ -1,5 +1,5 @@
-//! The state behind the store's lock. Its methods return the deliveries to make once the lock is
-//! released.
+//! The state behind the store's lock. Methods return their completions, which the caller delivers after releasing the
+//! lock.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -26,7 +26,7 @@ pub(super) struct State {
     planned: Vec<StoreOperation>,
 }
 
-/// State that is lost with the node.
+/// The in-memory state of an open store, which a crash discards.
 #[derive(Default)]
 struct Opening {
     sinks: Sinks,
@@ -103,7 +103,7 @@ impl State {
         for Queued { submission, sink } in mem::take(&mut self.opening.queue) {
             let written = self.write(submission.batch);
             if written.is_err() {
-                // The batches before it are written: complete those that need no sync.
+                // The earlier batches were written, so complete the batches that need no sync.
                 deliveries.extend(self.opening.written.after_write());
             }
             let (shard, ticket) = (submission.shard, submission.ticket);

@@ -12,9 +12,9 @@ pub struct CoordinatorCounters {
     pub requests: RequestCounters,
     /// Requests whose reply took longer than `repair.slow_request_ms`.
     pub slow: u64,
-    /// The numbers of values that reads have returned.
+    /// A histogram of the number of siblings that reads have returned.
     pub siblings: SiblingCounters,
-    /// Records that reads have sent to replicas that lacked them.
+    /// Records that read repair has sent to stale replicas.
     pub read_repairs: u64,
     /// Backpressure refusals, by class.
     pub overloads: OverloadCounters,
@@ -22,7 +22,7 @@ pub struct CoordinatorCounters {
     pub handed_off: u64,
 }
 
-/// Requests for one key by kind. Each item of a batch is one.
+/// Single-key requests, by kind. Each item of a batch counts as one request.
 #[derive(AddAssign, Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RequestCounters {
     /// Gets that came to this node.
@@ -31,7 +31,7 @@ pub struct RequestCounters {
     pub put: OutcomeCounters,
     /// Deletes that came to this node.
     pub delete: OutcomeCounters,
-    /// Requests of every kind that other nodes have forwarded to this one. The forwarding node counts them too.
+    /// Requests of every kind that other nodes have forwarded to this node. The forwarding node counts them too.
     pub forwarded: OutcomeCounters,
 }
 

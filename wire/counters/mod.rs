@@ -5,8 +5,8 @@
 //!   replica ─────► ReplicaCounters ─────┴► stats of their shard ─► sums of all shards
 //! ```
 //!
-//! The state machines own plain structs, so that counting takes no lock and no atomic. The shell copies them to stats
-//! that every thread can read (`actors/shard/stats.rs`).
+//! The state machines count in plain structs, which need no lock and no atomic. The actors copy the counters to shared
+//! stats that every thread can read (`actors/shard/stats.rs`).
 
 mod coordinator;
 mod outcomes;

@@ -32,7 +32,7 @@ impl OutcomeCounters {
         } += 1;
     }
 
-    /// All replies but `Overloaded`.
+    /// The number of replies other than `Overloaded`.
     pub fn answered(&self) -> u64 {
         self.ok + self.refused + self.timed_out + self.unavailable
     }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 pub struct ScrubCounters {
     /// Records, tombstones included.
     pub records: u64,
-    /// Bytes of their keys and values, before compression.
+    /// Bytes of the records' keys and values, before compression.
     pub bytes: u64,
     pub tombstones: u64,
     /// Ids of superseded writes.

@@ -7,15 +7,15 @@ use serde::{Deserialize, Serialize};
 /// Successful reads by the number of their values: a histogram.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SiblingCounters {
-    /// Reads per histogram bucket: more values than the previous bound, and at most the bucket's own. The last bucket
-    /// has no bound.
+    /// The number of reads in each histogram bucket. A read counts in the first bucket whose bound is at least its
+    /// number of values. The last bucket has no bound.
     pub reads: [u64; SiblingCounters::BOUNDS.len() + 1],
-    /// The values of all these reads.
+    /// The total number of values that the counted reads have returned.
     pub values: u64,
 }
 
 impl SiblingCounters {
-    /// The most values of a read in each bucket. A key without siblings has one value.
+    /// The upper bound of each histogram bucket, in values per read. A key without siblings has one value.
     pub const BOUNDS: [usize; 8] = [0, 1, 2, 4, 8, 16, 32, 64];
 
     /// Counts a read that returned `values` values.

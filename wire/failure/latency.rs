@@ -1,4 +1,4 @@
-//! The latency of each peer's reads, and how it compares with the others.
+//! The read latency of each peer, compared with the latencies of the other peers.
 
 use std::time::Duration;
 
@@ -10,11 +10,11 @@ const SAMPLES_MIN: u8 = 8;
 /// The age at which an estimate expires.
 const STALE_AFTER: Duration = Duration::from_secs(30);
 
-/// A peer is slower than the others if its reads take this many times as long, and longer by the margin.
+/// A peer is slow if its latency is this many times the other peers' median, and exceeds the median by the margin.
 const SLOWER_TIMES: u32 = 4;
 const SLOWER_MARGIN_US: u32 = 2_000;
 
-/// A slow peer stays slow until its reads take less than this many times as long, or the margin is small.
+/// A slow peer recovers once its latency is at most this many times the median, or within the margin of the median.
 const SLOWER_STILL_TIMES: u32 = 2;
 const SLOWER_STILL_MARGIN_US: u32 = 1_000;
 
@@ -27,7 +27,7 @@ pub struct Latency {
 }
 
 impl Latency {
-    /// Takes a sample. It weighs an eighth, or half where samples are rare.
+    /// Adds a latency sample to the average, with a weight of 1/8, or 1/2 if samples are `rare`.
     pub fn observe(&mut self, sample: Duration, rare: bool, now: Moment) {
         let sample = u32::try_from(sample.as_micros()).unwrap_or(u32::MAX);
         if now.since(self.at) > STALE_AFTER {
@@ -42,14 +42,14 @@ impl Latency {
         self.at = now;
     }
 
-    /// Microseconds; `None` without enough recent samples.
+    /// The average latency in microseconds; `None` without enough recent samples.
     pub fn micros(&self, now: Moment) -> Option<u32> {
         let counts = self.samples >= SAMPLES_MIN && now.since(self.at) <= STALE_AFTER;
         counts.then_some(self.micros)
     }
 
-    /// A coarse measure for the choice between peers: one more for each doubling. Below a quarter of a
-    /// millisecond, and where nothing is known, it is the lowest.
+    /// A coarse latency rank for choosing between peers: the rank grows by one each time the latency doubles. An
+    /// unknown latency, or a latency below 0.25 ms, has the lowest rank.
     pub fn magnitude(&self, now: Moment) -> u32 {
         let micros = self.micros(now).unwrap_or(0);
         micros.max(256).ilog2()
@@ -67,7 +67,7 @@ impl Latencies {
         Self(micros)
     }
 
-    /// The median latency of the other peers, if a peer with the latency `own` is slow against it.
+    /// Returns the median latency of the other peers if a peer with the latency `own` is slow compared with them.
     pub fn exceeded_by(&self, own: u32, was_slower: bool) -> Option<u32> {
         let (times, margin) = match was_slower {
             true => (SLOWER_STILL_TIMES, SLOWER_STILL_MARGIN_US),
@@ -81,7 +81,7 @@ impl Latencies {
     /// The lower median of all latencies but `own`.
     fn median_without(&self, own: u32) -> Option<u32> {
         let middle = self.0.len().checked_sub(2)? / 2;
-        // Without one of the lower half, the others move up by one.
+        // If `own` is in the lower half, leaving `own` out moves the median up by one position.
         let is_lower = own <= self.0[middle];
         Some(self.0[middle + usize::from(is_lower)])
     }

@@ -1,4 +1,4 @@
-//! The states of peers, and the latencies by which nodes and clients judge them.
+//! Peer states, and the latencies from which nodes and clients derive these states.
 
 mod latency;
 mod peer_state;

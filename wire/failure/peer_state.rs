@@ -4,17 +4,17 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// The state of a peer, the best first.
+/// The state of a peer, ordered from best to worst.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 pub enum PeerState {
-    /// It gets every request.
+    /// The peer gets every request.
     #[default]
     Up,
-    /// It gets writes, and reads that no other peer can answer.
+    /// The peer gets all writes, but only the reads that no other peer can answer.
     Slow,
-    /// It gets probes, and requests that no other peer can answer.
+    /// The peer gets only probes, and requests that no other peer can answer.
     Down,
 }
 

@@ -12,7 +12,7 @@ pub struct EpochRecord {
     pub committed_ms: u64,
     /// The committing node.
     pub through: NodeId,
-    /// The partition replicas that got a new owner.
+    /// The number of partition replicas that got a new owner.
     pub moved: u32,
     pub events: Vec<MemberEvent>,
 }
@@ -20,16 +20,16 @@ pub struct EpochRecord {
 /// The effect of a commit on a member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MemberEvent {
-    /// It became a member.
+    /// The node became a member.
     Joined { node: NodeId },
-    /// It was decommissioned or removed.
+    /// The node was decommissioned or removed.
     Left { node: NodeId },
-    /// It was force-removed by `cluster commit --without`.
+    /// The node was force-removed by `cluster commit --without`.
     Lost { node: NodeId },
     /// The layout change to an epoch was cancelled, and the previous owners own the data again.
     Cancelled { epoch: u64 },
-    /// It got another capacity.
+    /// The node's capacity changed.
     Capacity { node: NodeId, capacity: u32 },
-    /// It got another zone.
+    /// The node's zone changed.
     Zone { node: NodeId, zone: String },
 }

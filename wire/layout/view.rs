@@ -10,8 +10,8 @@
 //!   stable         new owners   new owners
 //! ```
 //!
-//! Nodes reach a phase at different times. So a replica in a later phase than an operation may not count towards its
-//! quorum: the operation may miss the owners of the other epoch.
+//! Nodes reach a phase at different times. A replica that is in a later phase than an operation's coordinator may be
+//! excluded from the quorum, because the operation may miss the owners of the other epoch.
 
 use std::fmt;
 
@@ -25,7 +25,7 @@ use serde::{Deserialize, Serialize};
 pub enum Phase {
     /// The layout is committed; requests still go to the old owners.
     Announced,
-    /// Writes need a quorum of the old owners and one of the new.
+    /// Writes need a quorum of the old owners and a quorum of the new owners.
     WritingBoth,
     /// Slices are transferred. Old owners no longer count for a write that the new owners may miss.
     Copying,
@@ -73,7 +73,7 @@ impl From<Phase> for u8 {
     }
 }
 
-/// A phase that this version does not know.
+/// A phase number that this build does not know.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("phase {0} of a layout is unknown")]
 pub struct UnknownPhase(u8);
@@ -97,23 +97,23 @@ pub struct View {
 }
 
 impl View {
-    /// Whether a replica with this view counts for a write that began under `self`: transfers of the replica's epoch
-    /// have not begun, or the write goes to the new owners too.
+    /// Whether a replica counts for the quorum of a write that began under the view `self`. The replica counts if the
+    /// transfers of its epoch have not begun, or if the write goes to the new owners too.
     pub fn counts_for_writes(self, replica: Self) -> bool {
         let epoch = self.newest_from(Phase::WritingBoth) + 1;
         let phase = Phase::Copying;
         replica < Self { epoch, phase }
     }
 
-    /// Whether a replica with this view counts for a read that began under `self`: every write still goes to
-    /// the owners that the read asks.
+    /// Whether a replica counts for the quorum of a read that began under the view `self`. The replica counts if every
+    /// write still goes to the owners that the read asks.
     pub fn counts_for_reads(self, replica: Self) -> bool {
         let epoch = self.newest_from(Phase::ReadingNew) + 1;
         let phase = Phase::Closing;
         replica < Self { epoch, phase }
     }
 
-    /// The newest epoch whose owners matter from a phase on.
+    /// This view's epoch if the layout change has reached `phase`, otherwise the previous epoch.
     fn newest_from(self, phase: Phase) -> u64 {
         self.epoch - u64::from(self.phase < phase && self.epoch > 0)
     }

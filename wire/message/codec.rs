@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::Kind;
 use crate::message::messagepack;
 
-/// Fits a small value with its context: growing from zero, such a body would be reallocated six times.
+/// The initial buffer fits a small value with its context. An empty buffer would be reallocated six times.
 const FIRST_CAPACITY: usize = 384;
 
 /// Encodes a body.
@@ -19,7 +19,7 @@ pub fn encode<T: Serialize>(message: &T) -> Bytes {
     written.map_or_else(|_| Bytes::new(), |()| body.into())
 }
 
-/// Encodes a request or a reply of this kind: with the names of its fields where the kind has them.
+/// Encodes a request or a reply. Field names are included if the message kind uses named fields.
 pub fn encode_as<T: Serialize>(kind: Kind, message: &T) -> Bytes {
     if !kind.has_named_fields() {
         return encode(message);
@@ -27,7 +27,7 @@ pub fn encode_as<T: Serialize>(kind: Kind, message: &T) -> Bytes {
     rmp_serde::to_vec_named(message).map_or_else(|_| Bytes::new(), Bytes::from)
 }
 
-/// Decodes a body; bytes after it are an error.
+/// Decodes a body. Trailing bytes are an error.
 pub fn decode<'body, T: Deserialize<'body>>(
     kind: Kind,
     body: &'body [u8],

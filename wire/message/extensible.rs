@@ -1,6 +1,6 @@
 //! Structs that are encoded as arrays, and may still gain fields (decision 76).
 //!
-//! A new field goes last and has `#[serde(default)]`, so that arrays of older senders decode. Older receivers skip it.
+//! A new field goes last and has `#[serde(default)]`, so that older messages decode. Older receivers skip the field.
 
 use std::fmt;
 

@@ -5,14 +5,14 @@
 //!   └ counts what follows it                        all integers big-endian
 //! ```
 //!
-//! The parser works on bytes, without a socket, and returns incomplete frames as a value. It checks the
-//! length against the limit before it allocates anything.
+//! The parser works on bytes, without a socket, and does not treat an incomplete frame as an error. The parser checks a
+//! frame's length against the limit before allocating any memory.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::Kind;
 
-/// The version of the header. That of the messages is negotiated in the handshake.
+/// The version of the frame header. The version of the messages is negotiated in the handshake.
 pub const FRAME_VERSION: u8 = 1;
 
 /// Bytes of the length field.
@@ -27,13 +27,13 @@ pub struct Flags(pub u8);
 
 impl Flags {
     pub const REQUEST: Self = Self(0);
-    /// A request that was sent before, or may have been, with the same bytes.
+    /// A retry: the same request bytes may have been sent before.
     pub const REPEATED: Self = Self(16);
     /// The reply to the request with the same call id.
     pub const REPLY: Self = Self(1);
     /// A reply whose body is an error.
     pub const ERROR: Self = Self(1 | 2);
-    /// A chunk of a larger frame; more follow under the same call id.
+    /// A chunk of a larger frame; more chunks follow under the same call id.
     pub const CHUNK: Self = Self(4);
     /// The last chunk of a larger frame.
     pub const LAST_CHUNK: Self = Self(4 | 8);
@@ -79,10 +79,10 @@ pub struct Frame {
     pub kind: Kind,
     /// Request, reply, error or chunk.
     pub flags: Flags,
-    /// Id that pairs a reply with its request; zero where items carry their own operation ids.
+    /// The id that pairs a reply with its request; zero for batches whose items carry their own operation ids.
     pub call: u64,
-    /// Time that the sender will still wait; zero: up to the receiver's own limit. In a reply to a client:
-    /// the [epoch](Self::epoch).
+    /// How long the sender will still wait for the reply; zero leaves the timeout to the receiver. In a reply to a
+    /// client, this field carries the [epoch](Self::epoch) instead.
     pub remaining_ms: u32,
     /// The message as MessagePack.
     pub body: Bytes,
@@ -111,7 +111,7 @@ pub struct Begun {
 }
 
 impl Frame {
-    /// This reply with the epoch of the node's layout, or the greatest that fits.
+    /// Writes the epoch of the node's layout into this reply. An epoch too large for the field is capped.
     #[must_use]
     pub fn in_epoch(self, epoch: u64) -> Self {
         let remaining_ms = u32::try_from(epoch).unwrap_or(u32::MAX);
@@ -121,7 +121,7 @@ impl Frame {
         }
     }
 
-    /// The epoch that the sender of this reply has reached at least; zero if it names none.
+    /// A lower bound of the epoch of the node that sent this reply; zero if the reply has no epoch.
     pub fn epoch(&self) -> u64 {
         self.remaining_ms.into()
     }
@@ -136,9 +136,9 @@ impl Frame {
         })
     }
 
-    /// Takes one frame from the front of the buffer, if a whole one is there.
+    /// Takes one frame from the front of the buffer, if the buffer holds a complete frame.
     ///
-    /// After an error the state of the stream is unknown: close it.
+    /// After an error the state of the stream is unknown, so the caller must close the connection.
     pub fn parse(buffer: &mut BytesMut, limit: u32) -> Result<Parsed, FrameError> {
         let Some(length) = Self::length(buffer, limit)? else {
             return Ok(Parsed::Incomplete { wanted: LENGTH_LEN });
@@ -212,7 +212,7 @@ fn field<const LEN: usize>(bytes: &[u8], at: usize) -> [u8; LEN] {
     field
 }
 
-/// Invalid frame. The connection that carried it is closed.
+/// An invalid frame. The receiver closes the connection that carried the frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
     /// The length is over the limit.
@@ -221,7 +221,7 @@ pub enum FrameError {
     /// The length is less than that of a header.
     #[error("a frame of {length} bytes is shorter than its header of 16")]
     TooShort { length: usize },
-    /// Another version of the protocol.
+    /// The frame has an unsupported protocol version.
     #[error("protocol version {version} is not supported, only {FRAME_VERSION}")]
     UnknownVersion { version: u8 },
     /// Undefined flags.

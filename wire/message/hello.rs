@@ -7,7 +7,7 @@ use crate::node::{IncarnationId, NodeId, StoreId};
 use crate::store::StoreAge;
 
 /// The protocol versions that this build speaks. A release that changes a message raises `max`, and keeps `min` for as
-/// long as rolling upgrades need it.
+/// long as rolling upgrades need the old version.
 pub const PROTOCOL_VERSIONS: VersionRange = VersionRange { min: 1, max: 1 };
 
 /// Protocol versions, both ends included.
@@ -30,7 +30,7 @@ impl std::fmt::Display for VersionRange {
     }
 }
 
-/// Identifies the sender. A node replies to nothing else before it.
+/// Identifies the sender. A node replies to no other request on a connection before the `Hello`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {
     /// The protocol versions that the sender speaks.
@@ -53,15 +53,15 @@ pub enum PeerKind {
     Node {
         node: NodeId,
         store: StoreId,
-        /// Its incarnation, which distinguishes two live processes with one node id.
+        /// The sender's incarnation, which distinguishes two live processes with one node id.
         incarnation: IncarnationId,
-        /// Its address for nodes, for the error about two live incarnations.
+        /// The sender's address for nodes, for the error about two live incarnations.
         address: String,
-        /// Number of the link among its links to this peer.
+        /// The index of this link among the sender's links to the receiver.
         lane: u16,
         /// Settings that have to be the same on every node.
         settings: FixedSettings,
-        /// Whether its store may lack writes.
+        /// Whether the sender's store may lack writes.
         state: RebuildState,
         /// The last age of the receiver's store that the sender has seen.
         remembered: Option<StoreAge>,
@@ -78,11 +78,11 @@ pub struct Welcome {
     pub node: NodeId,
     pub store: StoreId,
     pub incarnation: IncarnationId,
-    /// Requests in flight on this connection before the node stops reading.
+    /// The most requests in flight on this connection. At this limit the node stops reading from the socket.
     pub credits: u32,
     /// The longest frame that the node accepts.
     pub frame_limit: u32,
-    /// Whether its store may lack writes.
+    /// Whether the sender's store may lack writes.
     pub state: RebuildState,
     /// The last age of the receiver's store that the sender has seen; `None` for a client.
     pub remembered: Option<StoreAge>,
@@ -93,18 +93,18 @@ pub struct Welcome {
 /// Whether a store may lack writes that an earlier store of its node had.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RebuildState {
-    /// It has been rebuilt, or never had to be.
+    /// The store has finished its rebuild, or never needed a rebuild.
     #[default]
     Complete,
-    /// It is rebuilding, and has some records.
+    /// The store is rebuilding, and has some records.
     Partial,
-    /// It is rebuilding, and has no record.
+    /// The store is rebuilding, and has no record.
     Empty,
 }
 
 impl RebuildState {
-    /// The state to report with sums, given whether the store was rebuilding when the read began: sums from before the
-    /// end of a rebuild may lack its last records.
+    /// The state to report with Merkle hashes. `was_rebuilding` tells whether the store was rebuilding when the hashes
+    /// were requested: hashes read before the end of a rebuild may miss the last records.
     #[must_use]
     pub fn since(self, was_rebuilding: bool) -> Self {
         match self {

@@ -2,19 +2,19 @@
 
 use serde::{Deserialize, de::Error as _};
 
-/// Deepest nesting of a body: batches of items with options and metadata need six, and one that nests
-/// far more is an attack on the stack.
+/// The deepest allowed nesting of a body. Batches of items with options and metadata need six levels; far deeper
+/// nesting is an attempt to overflow the stack.
 const DEPTH_MAX: usize = 16;
 
-/// Longest error text kept from the decoder: it quotes the input, which may be megabytes.
+/// The longest error text kept from the decoder. The decoder quotes its input, which may be megabytes long.
 const CAUSE_LEN_MAX: usize = 200;
 
-/// Decodes one value; its slices are slices of the body.
+/// Decodes one value, which borrows its strings and bytes from the body.
 pub fn read<'body, T: Deserialize<'body>>(body: &'body [u8]) -> Result<T, Malformed> {
     let mut reader = rmp_serde::Deserializer::from_read_ref(body);
     reader.set_max_depth(DEPTH_MAX);
     let value = T::deserialize(&mut reader)?;
-    // The reader does not expose its position; at the end there is no marker left to read.
+    // The reader does not expose its position, so detect trailing bytes by trying to read another value.
     match bool::deserialize(&mut reader) {
         Err(rmp_serde::decode::Error::InvalidMarkerRead(_)) => Ok(value),
         _ => Err(rmp_serde::decode::Error::custom("bytes follow the value"))?,

@@ -1,9 +1,8 @@
-//! Messages: one struct for each request, one for each reply, one line each in the table.
+//! Messages. Each request and each reply is a struct, and each request has one row in the message table.
 //!
-//! The table also has the sender of each message, its path through a node, and whether it writes. A
-//! message names its reply type and its kind. The kind's number is on the wire, so it never changes and
-//! is never reused. Messages of clients can gain optional fields (decision 76); any other change of fields needs a new
-//! protocol version.
+//! The message table also lists each message's sender, path through a node, and access (read or write). A message names
+//! its reply type and its kind. The kind's number is on the wire, so the number never changes and is never reused.
+//! Messages of clients can gain optional fields (decision 76); any other change of fields needs a new protocol version.
 
 pub mod client;
 mod codec;
@@ -26,7 +25,7 @@ pub use table::{Access, Kind, Path, Sender, TABLE, TableEntry};
 
 /// A request to the local node or a remote one.
 pub trait Message: Serialize + DeserializeOwned {
-    /// Its number in the table.
+    /// The message's number in the message table.
     const KIND: Kind;
     type Reply: Serialize + DeserializeOwned;
 }

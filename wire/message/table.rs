@@ -1,13 +1,13 @@
 //! Message table: number, reply, sender, path through a node, and access of each message.
 //!
-//! One macro holds the rows. This file turns them into data, and `mod.rs` binds them to the message
-//! types, so that messages can use kinds without using each other.
+//! One macro holds the rows of the table. This file turns the rows into data, and `mod.rs` binds the rows to the
+//! message types, so that message modules can use kinds without depending on each other.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// Passes the rows of the table to another macro. The core binds the rows of nodes to its types.
+/// Passes the rows of the table to another macro. The core crate uses this for the messages between nodes.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! with_messages {
@@ -85,8 +85,8 @@ macro_rules! entries {
 
 with_messages!(entries);
 
-/// Row of each kind, as an index, since it is looked up for every frame; a number past the table if
-/// there is none.
+/// The row index of each kind, precomputed because every frame needs a lookup. An unknown kind has an index past the
+/// end of the table.
 const ROWS: [u8; 256] = {
     let mut rows = [u8::MAX; 256];
     let mut row = 0;
@@ -103,21 +103,21 @@ const ROWS: [u8; 256] = {
 pub struct Kind(pub u16);
 
 impl Kind {
-    /// The first kind that belongs to extensions, as do all higher ones.
+    /// This kind and all higher kinds belong to extensions.
     pub const FIRST_OF_EXTENSIONS: Self = Self(0x8000);
 
-    /// The kind's row; `None` for kinds of extensions and unknown ones.
+    /// The kind's row; `None` if the kind is unknown or belongs to an extension.
     pub fn entry(self) -> Option<&'static TableEntry> {
         let row = *ROWS.get(usize::from(self.0))?;
         TABLE.get(usize::from(row))
     }
 
-    /// Whether its structs are maps: those of the handshake and of admin messages.
+    /// Whether the kind's structs are encoded as maps with field names, as handshake and admin messages are.
     pub fn has_named_fields(self) -> bool {
         matches!(self.0, 1 | 32..64)
     }
 
-    /// Whether it belongs to an extension.
+    /// Whether the kind belongs to an extension.
     pub fn is_of_extensions(self) -> bool {
         self >= Self::FIRST_OF_EXTENSIONS
     }
@@ -127,7 +127,7 @@ impl fmt::Display for Kind {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.entry() {
             Some(entry) => write!(out, "{} ({})", entry.name, self.0),
-            // In hex, as in the source of the extension.
+            // Print the kind in hex, as the extension's source code writes it.
             None if self.is_of_extensions() => write!(out, "{:#06x}", self.0),
             None => write!(out, "{}", self.0),
         }
@@ -148,22 +148,22 @@ pub enum Sender {
 /// Path of a message through the receiving node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Path {
-    /// Opens a connection.
+    /// The message opens a connection.
     Handshake,
-    /// Goes to the shard of its key, in bursts.
+    /// The message is dispatched to the shard of its key, together with the other messages of a burst.
     Hot,
-    /// Each item goes to the shard of its key, in bursts.
+    /// Each item of the message is dispatched to the shard of its key.
     Batch,
-    /// Goes to a single handler of the node.
+    /// The message is passed to one node-wide handler.
     Cold,
 }
 
 /// Whether a message is a query or a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {
-    /// Changes nothing.
+    /// The message changes nothing.
     Read,
-    /// May change records or the cluster: the outcome is unknown until a reply arrives.
+    /// The message may change records or the cluster: the outcome is unknown until a reply arrives.
     Write,
 }
 

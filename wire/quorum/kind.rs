@@ -11,18 +11,18 @@ use crate::limits::N_MAX;
 
 /// A consistency level for r and w. `Local` and `Each` are Cassandra's `LOCAL_QUORUM` and `EACH_QUORUM`, by zone.
 ///
-/// Numbers and names are written alike: `2`, `"local"`, `"each"`.
+/// A level is written as a number or a name: `2`, `"local"`, `"each"`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum QuorumKind {
     /// This many owners, in any zones. In a request, zero keeps the bucket's value.
     Count(u8),
-    /// A majority of the owners in the zone of the node that took the request; of all owners, if none is there.
+    /// A majority of the owners in the receiving node's zone. If that zone has no owner, a majority of all owners.
     Local,
-    /// A majority of the owners in every zone that has any.
+    /// A majority of the owners in every zone that has owners.
     Each,
 }
 
-/// A text that is neither a number of owners nor a name.
+/// A text that is not a consistency level: neither a number, nor `local` or `each`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("it must be local, each, or a whole number from 1 to {N_MAX}")]
 pub struct NoQuorumKind;
@@ -31,7 +31,7 @@ impl QuorumKind {
     const LOCAL: &'static str = "local";
     const EACH: &'static str = "each";
 
-    /// The number of owners that it names; zero for majorities by zone.
+    /// The number of owners that this level requires; zero for `local` and `each`.
     pub fn count(self) -> u8 {
         match self {
             Self::Count(count) => count,
@@ -39,13 +39,13 @@ impl QuorumKind {
         }
     }
 
-    /// Whether it counts by zone.
+    /// Whether this level is `local` or `each`.
     pub fn is_by_zone(self) -> bool {
         !matches!(self, Self::Count(_))
     }
 
-    /// The fewest owners that can satisfy this level, however they are spread over zones. `Layout::least` uses the
-    /// actual zones.
+    /// The fewest owners that can satisfy this level, for any distribution of the owners over zones. `Layout::least`
+    /// uses the actual zones.
     pub fn least(self, owners: u8) -> u8 {
         match self {
             Self::Count(count) => count.min(owners),
@@ -54,7 +54,7 @@ impl QuorumKind {
         }
     }
 
-    /// The count for requests that ignore zones: a majority of all owners overlaps `each`, but may miss `local`.
+    /// The level as a count, for requests that ignore zones. A majority overlaps `each`, but may miss `local`.
     pub fn without_zones(self, owners: u8) -> u8 {
         match self {
             Self::Count(count) => count.min(owners),

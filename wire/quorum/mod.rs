@@ -1,4 +1,4 @@
-//! Consistency levels: R, W and their relatives.
+//! Consistency levels: r, w, pr, pw and dw.
 
 mod kind;
 mod spec;

@@ -2,7 +2,7 @@
 
 use super::QuorumKind;
 
-/// How many replies one request needs. Where there are fewer owners, it needs all of them.
+/// How many replies one request needs. If a key has fewer owners than a level requires, all owners must reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Quorum {
     /// Replies that a read needs.
@@ -52,12 +52,12 @@ impl Quorum {
         }
     }
 
-    /// Whether it counts by zone.
+    /// Whether r or w is `local` or `each`.
     pub fn is_by_zone(&self) -> bool {
         self.r.is_by_zone() || self.w.is_by_zone()
     }
 
-    /// Whether fallbacks may count for a read. Never by zone: a fallback would count for a zone that has no copy.
+    /// Whether fallbacks may count for a read. Never for `local` or `each`: a zone without a copy could be counted.
     pub fn reads_from_fallbacks(&self) -> bool {
         !self.r.is_by_zone() && self.pr < self.read_quorum()
     }
@@ -72,7 +72,7 @@ impl Quorum {
         !self.w.is_by_zone() && self.pw < self.write_quorum()
     }
 
-    /// The level that read repair reaches before the reply: enough for the next such read to return the same values.
+    /// The level that read repair must reach before a read replies, so that the next read returns the same values.
     pub fn of_repairs(&self) -> QuorumKind {
         match self.r {
             QuorumKind::Count(_) => self.w,
@@ -81,7 +81,7 @@ impl Quorum {
     }
 }
 
-/// The smallest quorum of `n` such that any two overlap.
+/// The smallest quorum size for which any two quorums among `n` owners overlap.
 pub const fn majority(n: u8) -> u8 {
     n / 2 + 1
 }

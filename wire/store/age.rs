@@ -8,11 +8,11 @@ use crate::node::{IncarnationId, StoreId};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoreAge {
     pub store: StoreId,
-    /// The number of the start of its node.
+    /// The sequence number of the node's start on this store.
     pub start: u64,
-    /// The incarnation since that start: a copy may have had another one with the same number.
+    /// The process of that start. A copy of the store may have had another process with the same start number.
     pub incarnation: IncarnationId,
-    /// The anti-entropy exchanges since that start.
+    /// The number of anti-entropy exchanges since the node's start.
     pub exchanges: u64,
 }
 

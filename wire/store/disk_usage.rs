@@ -7,13 +7,13 @@
 //!   < 1/2 reserve exhausted    every replica write that adds a value
 //! ```
 //!
-//! Gets and deletes never stop.
+//! A node serves gets and deletes however full its disk is.
 
 use serde::{Deserialize, Serialize};
 
 use crate::failpoints::{self, PlantedBug};
 
-/// The largest default reserve: RocksDB's largest compaction writes 1.6 GB before it frees any.
+/// The largest default reserve: RocksDB's largest compaction writes 1.6 GB before freeing any space.
 const RESERVE_BYTES_MAX: u64 = 2 << 30;
 
 /// The default reserve of a small file system is its size divided by this.
@@ -24,13 +24,13 @@ const RESERVE_SHARE: u64 = 10;
 pub struct DiskUsage {
     /// The bytes of tables and logs.
     pub data_bytes: u64,
-    /// The bytes that the node's user can still write.
+    /// The free bytes available to the operating system user that runs the node.
     pub free_bytes: u64,
     /// Puts are refused below this many free bytes (`storage.reserve_bytes`).
     pub reserve_bytes: u64,
 }
 
-/// How full a disk is. Each level includes those before it.
+/// How full a disk is. Each level adds to the restrictions of the previous levels.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum DiskPressure {
     /// Nothing is refused.
@@ -38,9 +38,9 @@ pub enum DiskPressure {
     Normal,
     /// The node takes no transfers, and stores no hints.
     Low,
-    /// The node counts towards no put's quorum.
+    /// The node does not count for the quorum of any put.
     Full,
-    /// Its replicas store no new value, not even for a read repair.
+    /// The node's replicas store no new value, not even for a read repair.
     Exhausted,
 }
 
@@ -56,12 +56,12 @@ impl std::fmt::Display for DiskPressure {
 }
 
 impl DiskUsage {
-    /// The reserve of a file system of `total_bytes`, unless one is configured.
+    /// The reserve for a file system of `total_bytes`, if `storage.reserve_bytes` is not set.
     pub fn default_reserve(total_bytes: u64) -> u64 {
         (total_bytes / RESERVE_SHARE).min(RESERVE_BYTES_MAX)
     }
 
-    /// The lowest watermark that the free space is below.
+    /// The disk pressure: the lowest watermark that the free space has dropped below.
     pub fn pressure(&self) -> DiskPressure {
         match self.free_bytes {
             free if free < self.reserve_bytes / 2 => DiskPressure::Exhausted,
@@ -71,14 +71,14 @@ impl DiskUsage {
         }
     }
 
-    /// The usage, if it has at least this pressure.
+    /// Returns `usage` if the disk is at `pressure` or fuller.
     pub fn reaches(usage: Option<Self>, pressure: DiskPressure) -> Option<Self> {
         usage.filter(|usage| {
             usage.pressure() >= pressure && !failpoints::is_planted(PlantedBug::IgnoreAFullDisk)
         })
     }
 
-    /// The bytes that transfers can add before they stop.
+    /// The bytes that transfers can add before the disk reaches the low watermark.
     pub fn transfer_capacity(&self) -> u64 {
         let watermark = self.reserve_bytes.saturating_mul(2);
         self.free_bytes.saturating_sub(watermark)

@@ -1,4 +1,4 @@
-//! What a node reports of its store.
+//! The facts that a node reports about its store.
 
 mod age;
 mod disk_usage;

@@ -11,11 +11,11 @@ pub struct Attributes {
     pub metadata: Vec<(String, String)>,
 }
 
-/// Bytes that a metadata pair adds to its strings: their two markers.
+/// The encoding overhead of a metadata pair: one marker byte for each of its two strings.
 const PAIR_OVERHEAD: usize = 2;
 
 impl Attributes {
-    /// Size in bytes as the limit counts it. An empty pair counts too.
+    /// The size in bytes that counts against the limit of attributes. Even an empty metadata pair has a size.
     pub fn len(&self) -> usize {
         let metadata = self.metadata.iter();
         let metadata = metadata.map(|(name, value)| PAIR_OVERHEAD + name.len() + value.len());

@@ -6,9 +6,9 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ConflictRule {
-    /// All are kept until a client resolves them.
+    /// All concurrent values are kept as siblings until a client resolves them.
     Siblings,
-    /// The greatest (stamp, dot) wins; the losers are counted.
+    /// Last writer wins: the value with the greatest (stamp, dot) is kept, and the discarded values are counted.
     Lww,
     /// Like `Siblings`, but a put without a context on an existing key is refused.
     Refuse,

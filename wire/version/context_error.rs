@@ -4,13 +4,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::limits::{CONTEXT_LEN_MAX, CONTEXT_LEN_MIN};
 
-/// Invalid context: this cluster did not make it for this key.
+/// An invalid context: this cluster did not issue the context for this key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum ContextError {
-    /// Fewer bytes than format and signature take.
+    /// The context is too short to hold the format byte and the signature.
     #[error("a context of {len} bytes is under the minimum of {CONTEXT_LEN_MIN}")]
     TooShort { len: u64 },
-    /// More bytes than the limit.
+    /// The context is longer than the limit.
     #[error("a context of {len} bytes is over the limit of {limit}")]
     TooLong { len: u64, limit: u64 },
     /// Unsupported format.
@@ -19,12 +19,12 @@ pub enum ContextError {
     /// The signature does not match, or the body is malformed.
     #[error("the signature does not match this cluster and key")]
     Seal,
-    /// The context covers dots that the coordinator has not minted.
+    /// The context covers dots that the coordinator has not issued yet.
     #[error("it covers dot {claimed} of an origin that has minted only {minted}")]
     Ahead {
         /// Greatest counter in the context.
         claimed: u64,
-        /// Last counter that the origin has minted.
+        /// Last counter that the origin has issued.
         minted: u64,
     },
 }

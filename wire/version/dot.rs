@@ -4,8 +4,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// Random id of a source of dots: one incarnation of one shard of one store. A shard draws it at every open, and again
-/// whenever it may have lost a record that carries one of its dots.
+/// The random id under which a shard numbers its writes. A shard picks a new origin at every start, and whenever the
+/// shard may have lost a record that carries one of the shard's dots.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Origin(pub u64);
@@ -22,12 +22,12 @@ impl fmt::Display for Origin {
     }
 }
 
-/// One write event; never issued twice.
+/// The id of one write. No dot is ever issued twice.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Dot {
-    /// The origin that minted it.
+    /// The origin that issued the dot.
     pub origin: Origin,
-    /// Number of the event at its origin, from 1.
+    /// The sequence number of the write at its origin, from 1.
     pub counter: u64,
 }
 

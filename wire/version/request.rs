@@ -4,8 +4,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// Random id, the same for every attempt of one write. A client may store its bytes, to retry the write
-/// after a restart.
+/// Random id, the same for every attempt of one write. A client may save the id's bytes, to retry the write after a
+/// restart.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct RequestId(#[serde(with = "serde_bytes")] pub [u8; 16]);
 

@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 
 /// SipHash-2-4 (128 bits) of the cluster id, keyed with the secret.
 ///
-/// It only compares secrets. It does not prove knowledge of one: anyone who has seen the digest can
-/// send it.
+/// The digest only serves to compare secrets. The digest does not prove knowledge of the secret: anyone who has seen a
+/// digest can send it.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct SecretDigest(#[serde(with = "serde_bytes")] pub [u8; 16]);

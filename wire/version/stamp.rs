@@ -11,7 +11,7 @@ use crate::time::WallTime;
 pub struct Stamp(pub u64);
 
 impl Stamp {
-    /// The least stamp; versions in siblings buckets have it.
+    /// The lowest stamp, which all versions in siblings buckets have.
     pub const ZERO: Self = Self(0);
 
     pub fn time(self) -> WallTime {
@@ -25,12 +25,12 @@ impl Stamp {
     }
 }
 
-/// The stamp that a client has given to all attempts of a write (decision 72).
+/// The timestamp that a client has given to a write and to all its retries (decision 72).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Issued {
-    /// The cluster time before the first attempt, as the client estimates it.
+    /// The client's estimate of the cluster time just before the write was first sent.
     pub stamp: Stamp,
-    /// True after `Outranked`: any version that wins over the write now is concurrent with it.
+    /// True if the write is resent after `Outranked`: a version that still wins over the write is concurrent.
     pub is_final: bool,
 }
 

@@ -29,7 +29,7 @@ pub struct Init {
 
 impl Init {
     pub fn run(self, format: Option<Format>) -> Result<(), Failure> {
-        // A start from another working directory must find the same store.
+        // Use an absolute path, so that a node started from another working directory finds the same store.
         let data = absolute(&self.dir).map_err(|cause| not_created(&self.dir, cause))?;
         let files = self.files(&data);
         files
@@ -74,7 +74,7 @@ fn member((id, client): (u64, &Endpoint)) -> MemberDescription {
     }
 }
 
-/// Refuses a file that no node could start with. Never replaces a file: it may hold the only copy of a secret.
+/// Refuses an invalid configuration, and refuses to replace a file, which may hold the only copy of a secret.
 fn check(path: &Path, text: &str) -> Result<(), Failure> {
     if path.exists() {
         let cause = io::Error::other("it exists: remove it, or name another --dir");

@@ -40,7 +40,7 @@ pub fn plan_as_text(plan: &PlannedLayout) -> String {
     lines.join("\n")
 }
 
-/// Nodes transfer in parallel, so the node that gains the most data determines the time.
+/// Estimates the duration of a rebalance. Nodes transfer in parallel, so the node that gains the most data is slowest.
 fn estimate(plan: &PlannedLayout) -> Option<String> {
     let bytes = |copies: u32| Some(plan.partition_bytes?.saturating_mul(copies.into()));
     let most = bytes(plan.shares.iter().map(|share| share.gained).max()?)?;

@@ -18,7 +18,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(500);
 /// Interval at which unchanged progress is printed again.
 const REPEAT_EVERY: Duration = Duration::from_secs(10);
 
-/// Waits until an epoch is stable on all nodes that are up, and the decommissioned ones among them have drained.
+/// Waits until an epoch is stable on all running nodes, and all running decommissioned nodes have drained their data.
 pub async fn settled(client: &Client, epoch: u64) -> Result<(), Failure> {
     let phase = Phase::Stable;
     let (end, mut shown, mut since) = (View { epoch, phase }, None, Instant::now());
@@ -28,7 +28,7 @@ pub async fn settled(client: &Client, epoch: u64) -> Result<(), Failure> {
             output::note(&progress(&cluster));
             return check_not_cancelled(client, epoch).await;
         }
-        // Each reply may come from a different node, and some nodes lag.
+        // Each reply may come from a different node, and some nodes still report an older phase.
         let is_news = cluster.view.epoch >= epoch && Some(cluster.view) > shown;
         if is_news && cluster.view < end || since.elapsed() >= REPEAT_EVERY {
             output::note(&progress(&cluster));

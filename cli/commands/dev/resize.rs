@@ -21,7 +21,7 @@ use crate::output::{self, Format};
 /// Timeout for the other nodes to learn of a new node.
 const NEWS_WAIT: Duration = Duration::from_secs(30);
 
-/// Longer than `dev` waits for a node before it kills it.
+/// Timeout for a node to stop; longer than the time after which `dev` kills the node.
 const STOP_WAIT: Duration = Duration::from_secs(15);
 
 #[derive(Debug, Subcommand)]
@@ -129,7 +129,7 @@ impl RunningCluster {
             let running = as_text(&self.plan.roster().read()?);
             return Err(ClusterFileError::NoNode { node: id, running }.into());
         };
-        // The other nodes must know that the node has drained before it stops.
+        // The other nodes must learn that the decommissioned node has drained before that node stops.
         let client = match others.is_empty() {
             true => self.client(&self.plan.nodes).await?,
             false => self.client(&others).await?,
@@ -153,7 +153,7 @@ impl RunningCluster {
     }
 }
 
-/// Decommissions a node, if it has any data.
+/// Decommissions a node, if the node has any data.
 async fn empty(client: &Client, node: NodeId, format: Option<Format>) -> Result<(), Failure> {
     let cluster = client.cluster().await?;
     let member = cluster.members.iter().find(|member| member.node == node);
@@ -170,13 +170,13 @@ async fn empty(client: &Client, node: NodeId, format: Option<Format>) -> Result<
     }
     let moved = move_data(client, format).await;
     if moved.is_err() && member.state == MemberState::Active {
-        // Unstage the leave, or the next commit would decommission the node.
+        // Undo the staged decommission, or the next commit would decommission the node.
         change(client, vec![node], MemberState::Active).await?;
     }
     moved
 }
 
-/// Whether a node lists the new node. True if it does not reply, so that it is not waited for.
+/// Whether a node lists the new node. Also true if the node does not reply, so that the caller does not wait for it.
 async fn lists(client: &Client, new: NodeId) -> bool {
     let described = client.cluster().await;
     described.map_or(true, |cluster| {
@@ -184,12 +184,12 @@ async fn lists(client: &Client, new: NodeId) -> bool {
     })
 }
 
-/// `dev` stops the node, and kills it if that takes too long.
+/// Waits until `dev` has stopped or killed the node.
 async fn until_stopped(node: &PlannedNode) -> Result<(), Failure> {
     let (began, data) = (Instant::now(), node.data_dir());
     while is_open(&data) {
         if began.elapsed() >= STOP_WAIT {
-            // It was started again by hand.
+            // `dev` would have killed the node by now, so a user has restarted the node by hand.
             let node = node.name();
             return Err(ClusterFileError::NodeRuns { node, data }.into());
         }

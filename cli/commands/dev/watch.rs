@@ -16,10 +16,10 @@ use crate::failure::Failure;
 use crate::local_cluster::{NodeProcess, Plan, ProcessError};
 use crate::output;
 
-/// Interval between checks whether exited nodes are still members, and the timeout of each check.
+/// Interval and timeout of the check whether exited nodes are still cluster members.
 const ASK_EVERY: Duration = Duration::from_secs(1);
 
-/// Reports each node that exits, and follows the roster. Returns when the last node has exited.
+/// Reports nodes that exit, and starts or stops nodes when the roster changes. Returns when all nodes have exited.
 pub async fn watch(plan: &Plan, settings: &[Setting], nodes: &mut Vec<NodeProcess>) -> Failure {
     let mut known = plan.nodes.iter().map(|node| node.id).collect();
     let (mut ended, mut asked) = (BTreeSet::new(), Instant::now());

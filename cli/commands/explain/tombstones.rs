@@ -39,7 +39,7 @@ impl From<Reply<TombstoneDescription>> for Kept {
 }
 
 impl Kept {
-    /// One line for each reason.
+    /// Formats one line for each reason why the tombstone is kept.
     pub fn lines(&self) -> impl Iterator<Item = String> {
         let node = self.node;
         let reasons = self.reasons.iter();

@@ -1,4 +1,4 @@
-//! The time as of which the owners of each slice are proven equal.
+//! The last time at which anti-entropy has proven the owners of each slice equal.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,10 +9,10 @@ use serde::Serialize;
 
 use crate::output;
 
-/// The proofs of all owners together.
+/// The combined anti-entropy results of all owners.
 #[derive(Serialize)]
 pub struct Equality {
-    /// All owners have every write that any of them had this many milliseconds ago.
+    /// All owners have every write that any owner had this many milliseconds ago.
     pub equal_ms: Option<u64>,
     slices: Vec<Slice>,
 }
@@ -25,7 +25,7 @@ struct Slice {
 }
 
 impl Equality {
-    /// Combines the proofs. A member that has not replied may own slices that no proof names.
+    /// Combines the owners' proofs. A member that has not replied may own slices that are missing from all proofs.
     pub fn new(proofs: impl Iterator<Item = SliceProof>, all_replied: bool) -> Self {
         let mut by_slice = BTreeMap::<_, Vec<_>>::new();
         for proof in proofs {
@@ -40,7 +40,7 @@ impl Equality {
         Self { equal_ms, slices }
     }
 
-    /// One sentence for all slices.
+    /// Summarizes the state of all slices in one sentence.
     pub fn summary(&self) -> String {
         let proven = self.slices.iter().filter(|slice| slice.equal_ms.is_some());
         let (proven, all) = (proven.count(), self.slices.len());
@@ -52,7 +52,7 @@ impl Equality {
         }
     }
 
-    /// One line for each slice.
+    /// Formats a table with one line for each slice.
     pub fn table(&self) -> String {
         let mut table = output::table(&["partition", "n", "proven equal as of"]);
         for Slice {
@@ -81,7 +81,7 @@ impl Slice {
     }
 }
 
-/// The greatest age; `None` if one is missing.
+/// The greatest age; `None` if any age is missing.
 fn oldest(mut ages: impl Iterator<Item = Option<u64>>) -> Option<u64> {
     ages.try_fold(0, |oldest, age| Some(age?.max(oldest)))
 }

@@ -1,4 +1,4 @@
-//! The store of a stopped node, page by page.
+//! Reads the store of a stopped node, page by page.
 
 use std::path::Path;
 
@@ -13,10 +13,10 @@ use cartwheel_storage::{holds_store, is_open};
 use crate::failure::Failure;
 use crate::node::NodeStore;
 
-/// Records in memory, and keys in flight.
+/// The number of records read at a time, which is also the number of keys in flight.
 const PAGE: usize = 32;
 
-/// An open store without a node.
+/// The store of a lost node, opened without starting the node.
 pub struct LostStore<'a> {
     store: NodeStore,
     path: &'a Path,
@@ -45,7 +45,7 @@ impl<'a> LostStore<'a> {
         Ok(Self { store, path })
     }
 
-    /// The buckets as the node knew them: across a network partition, the same id may have been given to another name.
+    /// The lost node's own bucket list: after a network partition, the cluster may use an id for another bucket.
     pub fn buckets(&self) -> Result<Vec<Bucket>, Failure> {
         let mut buckets = vec![Bucket::default_bucket(N_DEFAULT)];
         let key = Bytes::from_static(LayoutState::KEY);

@@ -1,4 +1,4 @@
-//! One record of a lost node, offered to its cluster.
+//! Salvage of one record: compares a lost node's values with the cluster's values, and writes the missing values.
 
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
@@ -33,7 +33,7 @@ pub struct Offered {
     pub written: usize,
 }
 
-/// The cluster that gets the offers.
+/// The cluster into which values are salvaged.
 pub struct Offers {
     pub client: Client,
     pub buckets: Vec<Bucket>,
@@ -45,7 +45,7 @@ pub struct Offers {
 }
 
 impl Offers {
-    /// Updates `offered` as it goes, so that the counts are valid after an error too.
+    /// Salvages one record. Updates `offered` after each value, so that the counts are valid after an error too.
     pub async fn offer(
         &self,
         bucket: &str,
@@ -83,7 +83,7 @@ impl Offers {
         Ok((found, read))
     }
 
-    /// The put has no context: the lost value is concurrent with the current ones.
+    /// The put has no context: the lost value is concurrent with the cluster's current values.
     async fn put(
         &self,
         bucket: &str,
@@ -102,7 +102,7 @@ impl Offers {
     }
 }
 
-/// Compares contents: a value that an earlier salvage has written has a different dot.
+/// Compares contents, not dots: a value that an earlier salvage has written has a different dot.
 fn unless_present(value: &Value, found: &Object) -> Option<(Bytes, Attributes)> {
     let Value::Live { bytes, attributes } = value else {
         return None;

@@ -17,7 +17,7 @@ pub struct Line {
 }
 
 impl Line {
-    /// A failure that has no key.
+    /// A report line for a failure that does not belong to a key.
     pub fn failed(error: String) -> Self {
         Self {
             error: Some(error),
@@ -58,7 +58,7 @@ impl Report {
         }
     }
 
-    /// Counts a line, and prints it unless the cluster has all values.
+    /// Counts a line, and prints it unless the cluster has all values of the key.
     pub fn add(&mut self, line: &Line) -> Result<(), Failure> {
         self.keys += 1;
         self.missing += line.offered.missing;
@@ -67,7 +67,7 @@ impl Report {
         if line.offered.missing == 0 && line.error.is_none() {
             return Ok(());
         }
-        // Not `Failure::Output`: a closed pipe would then look like a complete salvage.
+        // Avoid `Failure::Output`, which would make a closed pipe look like a complete salvage.
         let (action, path) = ("finish the salvage without", "standard output".into());
         output::show(self.format, line, Line::as_text).map_err(|cause| Failure::File {
             action,

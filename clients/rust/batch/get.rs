@@ -12,7 +12,7 @@ use crate::object::Object;
 use crate::options::{awaited, read_options};
 use crate::shared::Target;
 
-/// Reads of several keys, each with its own outcome, in the order of the keys.
+/// A batch of reads. Each read has its own outcome; outcomes are in the order of the keys.
 #[derive(Clone, Debug)]
 #[must_use = "nothing is read until it is awaited"]
 pub struct GetBatch {

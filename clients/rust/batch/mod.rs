@@ -1,7 +1,7 @@
 //! Batches: many keys in one frame, each with its own outcome.
 //!
-//! A batch of any length is split into parts within the nodes' limits. Items with a temporary refusal
-//! are retried without the finished ones.
+//! A batch of any length is split into parts within the nodes' limits. Only the items that were refused temporarily are
+//! retried.
 
 mod delete;
 mod get;
@@ -28,7 +28,7 @@ pub use put::{PutBatch, PutItem};
 /// other requests on the connection.
 const PART_LEN_MAX: usize = 1024 * 1024;
 
-/// Parts of one batch in flight: enough that the nodes never wait for the next one.
+/// Maximum number of a batch's parts in flight: enough that the nodes never wait for the next part.
 const PARTS_AT_ONCE: usize = 4;
 
 /// Item of a batch.
@@ -45,10 +45,10 @@ pub(crate) trait Item: Clone + Send + Sync + 'static {
     /// The message with these items.
     fn batch(items: Vec<Self>) -> Self::Batch;
 
-    /// Converts an outcome. With `in_doubt`, an earlier attempt may have been applied too.
+    /// Converts an item's outcome for the caller. `in_doubt` means that an earlier attempt may have been applied too.
     fn output(done: Self::Done, in_doubt: bool) -> Self::Output;
 
-    /// Restamps the item if the refusal asks for it. Returns false otherwise.
+    /// Gives the item a new timestamp if the node's refusal asks for one, and returns whether it did.
     fn restamps(&mut self, _refusal: &RequestError, _clock: &WriteClock) -> bool {
         false
     }

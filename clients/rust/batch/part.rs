@@ -33,11 +33,11 @@ struct Place<I: Item> {
 }
 
 enum State<Done> {
-    /// To be sent.
+    /// The item has yet to be sent.
     Waiting,
-    /// Refused, possibly temporarily.
+    /// A node refused the item, possibly temporarily.
     Refused(RequestError),
-    /// Refused, and restamped for the next attempt.
+    /// A node refused the item, and the item has a new timestamp for the next attempt.
     Restamped,
     Stable(Result<Done, Error>),
 }
@@ -56,7 +56,7 @@ impl<I: Item> Part<I> {
         }
     }
 
-    /// Sends all items, and retries those with a temporary refusal.
+    /// Sends all items, and retries the items that were refused temporarily.
     pub(super) async fn ask(
         mut self,
         exchange: &Exchange,
@@ -90,7 +90,7 @@ impl<I: Item> Part<I> {
 
     fn take(&mut self, outcomes: Outcomes<I::Done>, route: &Route, clock: &WriteClock) {
         for (place, outcome) in self.unsettled().zip(outcomes.items) {
-            // A failed attempt of the frame counts for each of its items.
+            // A failed attempt to send this part counts as a failed attempt of each item in the part.
             place.failed.extend(route.failed.iter().cloned());
             place.state = match outcome {
                 Ok(done) => State::Stable(Ok(done)),
@@ -112,7 +112,7 @@ impl<I: Item> Part<I> {
         let too_large =
             |refusal: &RequestError| matches!(refusal, RequestError::AnswerTooLarge { .. });
         if refusals.iter().all(too_large) {
-            // Items that did not fit into the reply are retried without the others. This terminates, since each round
+            // Items that did not fit into the reply are retried without the others. These retries end, since each round
             // completes some items.
             let fewer = !refusals.is_empty() && refusals.len() < asked;
             return fewer.then_some(Duration::ZERO);
@@ -141,7 +141,7 @@ impl<I: Item> Place<I> {
 
     fn begin_again(&mut self) {
         if let State::Refused(RequestError::AnswerTooLarge { .. }) = self.state {
-            // Not a failure of this item: the reply was full.
+            // The reply was full, which does not count as a failure of this item.
             self.failed.pop();
         }
         self.state = State::Waiting;

@@ -18,22 +18,22 @@ pub(super) type Outcome = Result<Frame, Lost>;
 /// Reason why a call gets no reply.
 #[derive(Debug)]
 pub(super) enum Lost {
-    /// Its deadline passed.
+    /// The call's deadline passed.
     Expired,
     /// The connection ended.
     Broken(Arc<ConnectionError>),
 }
 
-/// State shared by callers, reader and writer of a connection, behind one lock that is only held for a
-/// look-up.
+/// State shared by the callers, the reader and the writer of a connection. One lock guards this state, and is held only
+/// briefly.
 #[derive(Debug)]
 pub(super) struct Calls {
-    /// Calls by the lower half of their id.
+    /// The calls in flight, indexed by the lower half of the call id.
     slots: Slab<Waiting>,
-    /// The upper half of the last id: a late reply must not match the next call in its slot.
+    /// The upper half of the last call id, which keeps a late reply from matching a newer call in the same slot.
     generation: u32,
     outbox: Vec<Frame>,
-    /// The time for which the timer is set.
+    /// The time at which the timer fires next.
     armed: Option<Instant>,
     /// The time since which the node has sent nothing although calls are in flight.
     quiet_since: Option<Instant>,
@@ -54,7 +54,7 @@ pub(super) struct Entered {
     pub(super) answer: oneshot::Receiver<Outcome>,
     /// The outbox was empty, so the writer is waiting.
     pub(super) wake_writer: bool,
-    /// The timer is not set, or too late for this call.
+    /// The timer is not set, or would fire after this call's deadline.
     pub(super) wake_timer: bool,
 }
 
@@ -83,7 +83,7 @@ impl Calls {
             return Err(cause.clone());
         }
         self.quiet_since.get_or_insert(now);
-        // Never zero: call id 0 is reserved for errors of the whole connection.
+        // The generation is never zero, because call id 0 is reserved for errors of the whole connection.
         self.generation = self.generation.wrapping_add(1).max(1);
         let (sender, answer) = oneshot::channel();
         let slot = self.slots.insert(Waiting {
@@ -116,12 +116,12 @@ impl Calls {
         late
     }
 
-    /// The time for which the timer is set, if there are calls.
+    /// The time at which the timer fires next, if calls are in flight.
     pub(super) fn armed(&self) -> Option<Instant> {
         self.armed
     }
 
-    /// Takes the queued frames in exchange for an empty list, whose memory is reused.
+    /// Swaps the queued frames with an empty list, so that the list's memory is reused.
     pub(super) fn take_outbox(&mut self, empty: &mut Vec<Frame>) {
         std::mem::swap(&mut self.outbox, empty);
     }
@@ -134,7 +134,7 @@ impl Calls {
         }
     }
 
-    /// Removes a call, if it is still there.
+    /// Removes a call, unless the call has already ended.
     pub(super) fn forget(&mut self, call: u64) {
         self.remove(call);
     }
@@ -151,13 +151,13 @@ impl Calls {
         same.then(|| self.slots.remove(slot))
     }
 
-    /// Records data from the node, which resets the silence timer if calls are in flight.
+    /// Records that the node has sent data, which resets the silence timer if calls are in flight.
     pub(super) fn received(&mut self, now: Instant) {
         self.quiet_since = (!self.slots.is_empty()).then_some(now);
     }
 
-    /// Ends the calls whose deadline has passed and sets the timer to the next deadline. If there were
-    /// any, returns how long the node has been silent.
+    /// Ends the calls whose deadline has passed and sets the timer to the next deadline. If any call expired, returns
+    /// how long the node has been silent.
     pub(super) fn expire(&mut self, now: Instant) -> Duration {
         let expired = self.slots.iter().filter(|(_, call)| call.deadline <= now);
         let expired: Vec<usize> = expired.map(|(slot, _)| slot).collect();
@@ -171,7 +171,7 @@ impl Calls {
         }
     }
 
-    /// Ends every call and refuses new ones.
+    /// Ends every call and refuses new calls.
     pub(super) fn end(&mut self, cause: &Arc<ConnectionError>) {
         self.ended = Some(cause.clone());
         self.outbox = Vec::new();
@@ -194,7 +194,7 @@ fn remaining_ms(left: Duration) -> u32 {
     u32::try_from(millis).unwrap_or(u32::MAX)
 }
 
-/// Enough for a reply to cross a busy data centre.
+/// The most time reserved for the reply's way back: enough to cross a busy data centre.
 const ANSWER_RESERVE_MAX: Duration = Duration::from_millis(100);
 
 #[cfg(test)]

@@ -6,10 +6,9 @@
 //!     └── reply, by call id ◀─── reader ◀════════╝       timer: expired calls, silent nodes
 //! ```
 //!
-//! Reader, writer and timer run in one task, that of the lane. A caller queues its frame and waits. The
-//! writer joins all queued frames into one write; the reader passes on all replies of one read. The
-//! memory of a connection is bounded: requests by the node's credits, queued bytes by
-//! [`OUTBOX_LEN_MAX`].
+//! A connection's reader, writer and timer all run in one task. A caller queues its frame and waits. The writer
+//! combines all queued frames into one write, and the reader passes each reply to its caller. Memory is bounded: the
+//! node's credits limit the requests in flight, and [`OUTBOX_LEN_MAX`] limits the queued bytes.
 
 mod calls;
 mod open;
@@ -33,8 +32,7 @@ use crate::error::Error;
 
 pub(crate) use open::{Handshake, Opened};
 
-/// Maximum size of queued requests: a frame of the maximum length, and some more. Beyond it, callers
-/// wait.
+/// Maximum total size of queued requests, somewhat more than the longest frame. Callers wait while the queue is full.
 const OUTBOX_LEN_MAX: usize = 12 * 1024 * 1024;
 
 /// A connection after its handshake.
@@ -49,12 +47,12 @@ pub(crate) struct Connection {
     calls: Mutex<Calls>,
     /// Notified when the outbox is no longer empty.
     queued: Notify,
-    /// Notified when the timer is set too late.
+    /// Notified when a new call's deadline is earlier than the timer.
     rearmed: Notify,
 }
 
 impl Connection {
-    /// Sends a request and waits for its answer, or for the deadline.
+    /// Sends a request and waits for its reply, or for the deadline.
     pub(crate) async fn call(
         &self,
         kind: Kind,
@@ -71,12 +69,12 @@ impl Connection {
         self.wait(entered).await
     }
 
-    /// Whether the connection has ended; its task may not have noticed yet.
+    /// Whether the connection has ended; the connection's task may not have noticed yet.
     pub(crate) fn has_ended(&self) -> bool {
         self.credits.is_closed()
     }
 
-    /// Checks a request against the node's limit.
+    /// Checks a request against the node's maximum frame length.
     pub(crate) fn check_len(&self, body: &Bytes) -> Result<(), Error> {
         // The limit excludes the length field.
         let len = (HEADER_LEN - 4 + body.len()) as u64;
@@ -146,7 +144,7 @@ impl Connection {
         Err(Failure { cause, sent: true })
     }
 
-    /// Ends every call in flight and refuses new ones.
+    /// Ends every call in flight and refuses new calls.
     fn end(&self, cause: &Arc<ConnectionError>) {
         self.calls().end(cause);
         self.credits.close();
@@ -158,7 +156,7 @@ impl Connection {
     }
 }
 
-/// Size of a frame in the outbox. A frame over the maximum takes all of it, and is sent alone.
+/// The outbox capacity that a frame uses. An oversized frame uses the whole outbox, and is sent alone.
 fn outbox_weight(body: &Bytes) -> u32 {
     u32::try_from((HEADER_LEN + body.len()).min(OUTBOX_LEN_MAX)).unwrap_or(u32::MAX)
 }

@@ -21,12 +21,12 @@ use crate::write_clock::WriteClock;
 /// The call id of the first frame; the ids of requests are greater.
 const HELLO_CALL: u64 = 1;
 
-/// Handshake parameters: the `Hello`, and the timeout for connection and `Welcome`.
+/// Handshake parameters: the `Hello`, and the timeout for connecting and receiving the `Welcome`.
 #[derive(Debug)]
 pub(crate) struct Handshake {
     pub(crate) hello: Hello,
     pub(crate) patience: Duration,
-    /// Updated with the cluster time in each `Welcome`.
+    /// The client's estimate of the cluster time, which each `Welcome` updates.
     pub(crate) clock: WriteClock,
 }
 
@@ -86,8 +86,8 @@ impl Handshake {
 
 impl Connection {
     pub(super) fn new(welcome: Welcome) -> Self {
-        // At least one credit: without any, no request could ever be sent. A node that wants no
-        // requests stops reading.
+        // Use at least one credit, or no request could ever be sent. A node that wants no more requests stops reading
+        // from the socket instead.
         let credits = (welcome.credits as usize).clamp(1, Semaphore::MAX_PERMITS);
         Self {
             frame_limit: welcome.frame_limit,

@@ -10,17 +10,17 @@ use tokio::time::Instant;
 use super::Connection;
 use crate::connection_error::{BadAnswer, ConnectionError};
 
-/// Minimum buffer space of a read: hundreds of small replies.
+/// Minimum buffer space for one socket read: enough for hundreds of small replies.
 const READ_LEN: usize = 64 * 1024;
 
-/// Maximum buffer space reserved at once for a large reply, so that a false length costs no more.
+/// Maximum buffer space reserved at once for a large reply, so that a corrupt length can't exhaust memory.
 const READ_LEN_MAX: usize = 1024 * 1024;
 
 /// The call id of an error for the whole connection.
 const NO_CALL: u64 = 0;
 
 impl Connection {
-    /// Reads until the connection ends. Returns the reason.
+    /// Reads replies until the connection ends, and returns why it ended.
     pub(super) async fn read(
         &self,
         mut stream: impl AsyncRead + Unpin,
@@ -41,7 +41,7 @@ impl Connection {
         }
     }
 
-    /// Passes on the complete frames of the buffer. Returns how many bytes the next one lacks.
+    /// Passes each complete frame in the buffer to its call. Returns how many bytes the next frame lacks.
     fn hand_out(&self, buffer: &mut BytesMut) -> Result<usize, ConnectionError> {
         let mut calls = self.calls();
         let missing = loop {

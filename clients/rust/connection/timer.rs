@@ -1,5 +1,5 @@
-//! Timer of a connection: one for all its requests, since a timer per request would cost more than the
-//! request.
+//! Timer of a connection. All requests share one timer, since a timer per request would cost more CPU time than the
+//! request itself.
 
 use std::time::Duration;
 

@@ -9,14 +9,14 @@ use tokio::io::{AsyncWrite, AsyncWriteExt};
 use super::{Connection, outbox_weight};
 use crate::connection_error::ConnectionError;
 
-/// Number of bytes joined into one write. Beyond this, the system call is no longer the main cost.
+/// Number of bytes combined into one write. Larger writes gain little, as the system call no longer dominates the cost.
 const WRITE_LEN: usize = 256 * 1024;
 
-/// A buffer that a large value has grown beyond this size is dropped.
+/// The write buffer is freed if a large value has grown it beyond this size.
 const BUFFER_LEN_MAX: usize = 1024 * 1024;
 
 impl Connection {
-    /// Writes until the connection ends. Returns the reason.
+    /// Writes queued frames until the connection ends, and returns why it ended.
     pub(super) async fn write(&self, mut stream: impl AsyncWrite + Unpin) -> ConnectionError {
         let mut frames = Vec::new();
         let mut buffer = BytesMut::new();

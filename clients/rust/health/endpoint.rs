@@ -1,4 +1,4 @@
-//! One endpoint: its latency, and its backoff after a setback (it failed or was slow).
+//! The health of one endpoint: its latency, and its backoff after a setback (a failure or slow replies).
 
 use std::time::Duration;
 
@@ -7,10 +7,10 @@ use cartwheel_wire::failure::{Latency, PeerState};
 use cartwheel_wire::message::Access;
 use cartwheel_wire::time::Moment;
 
-/// The shortest pause: a node restarts in a second or two.
+/// The shortest backoff pause. It is short because a node restarts in a second or two.
 const PAUSE_MIN: Duration = Duration::from_millis(20);
 
-/// The longest pause. Jitter adds up to half of it.
+/// The longest backoff pause, before jitter adds up to 50 %.
 const PAUSE_MAX: Duration = Duration::from_secs(8);
 
 /// After this long without a setback, an endpoint's backoff starts from the minimum again.
@@ -24,9 +24,9 @@ pub(super) struct Endpoint {
     pub(super) state: PeerState,
     /// The time of the last setback.
     set_back: Moment,
-    /// The last pause, without its jitter.
+    /// The last backoff pause, without jitter.
     pause: Duration,
-    /// The end of the pause.
+    /// The end of the current backoff pause.
     next_try: Moment,
     reads: Latency,
     writes: Latency,
@@ -34,7 +34,7 @@ pub(super) struct Endpoint {
 }
 
 impl Endpoint {
-    /// Starts a pause: at least `least`, and twice the last pause unless the endpoint has been steady since.
+    /// Starts a backoff pause of at least `least`. The pause doubles if the endpoint had another recent setback.
     pub(super) fn put_back(
         &mut self,
         state: PeerState,
@@ -58,12 +58,12 @@ impl Endpoint {
         self.state = PeerState::Up;
     }
 
-    /// Whether a request or connection that began at `began` is newer than the last setback.
+    /// Whether a request or connection that began at `began` began after the endpoint's last setback.
     pub(super) fn is_news(&self, began: Moment) -> bool {
         began >= self.set_back
     }
 
-    /// When the endpoint is due for its next probe; at once if it is up.
+    /// When the endpoint is due for its next probe; an endpoint that is up is due at once.
     pub(super) fn next_try(&self) -> Moment {
         match self.state {
             PeerState::Up => Moment::default(),
@@ -99,8 +99,8 @@ impl Endpoint {
         }
     }
 
-    /// Whether this reply should update the state: after a setback, every reply to a newer request; otherwise one reply
-    /// per `JUDGE_EVERY`.
+    /// Whether a reply should update the endpoint's state. After a setback, every reply to a request sent since the
+    /// setback does so; otherwise only one reply per `JUDGE_EVERY` does.
     pub(super) fn take_judgement(&mut self, sent: Moment, now: Moment) -> bool {
         let is_due = match self.state {
             PeerState::Up => now.since(self.judged) >= JUDGE_EVERY,
@@ -113,7 +113,7 @@ impl Endpoint {
     }
 }
 
-/// Up to half of a pause, so that clients don't retry at the same time.
+/// A random delay of up to half the pause, so that clients don't retry at the same time.
 fn jitter(pause: Duration, entropy: &mut dyn Entropy) -> Duration {
     let share = u32::from(entropy.next_u64() as u16);
     pause * share / (2 * u32::from(u16::MAX))

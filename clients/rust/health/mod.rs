@@ -1,4 +1,4 @@
-//! Health of the endpoints, as this client sees it: which of them gets the next request.
+//! Health of the endpoints as this client sees it, which determines the endpoint for the next request.
 //!
 //! | state | requests |
 //! |---|---|
@@ -6,9 +6,9 @@
 //! | slow | only if no healthier endpoint is available |
 //! | down | only if no other endpoint is available; the earliest end of a pause first |
 //!
-//! A slow or failed endpoint has a *setback*: it is avoided for a pause with jitter. After the pause it gets a single
-//! request as a probe: a good reply ends the setback, a bad reply doubles the pause. An endpoint that fails again soon
-//! after a good reply continues from its last pause, so that flapping costs less and less.
+//! A slow or failed endpoint has a *setback*: the client avoids it for a backoff pause with jitter. After the pause the
+//! endpoint gets one probe request: a good reply ends the setback, and a bad reply doubles the pause. If the endpoint
+//! fails again soon, the backoff continues from the last pause, so a flapping node gets ever fewer requests.
 //!
 //! Many requests are in flight when an endpoint fails, and all of them fail with it. Only requests that began after the
 //! last setback count as a new setback.
@@ -23,7 +23,7 @@ use cartwheel_wire::message::Access;
 use cartwheel_wire::time::Moment;
 use endpoint::Endpoint;
 
-/// The first pause of a slow endpoint: each probe delays a request.
+/// The first backoff pause of a slow endpoint. The pause is long because each probe slows down a real request.
 const SLOW_PAUSE: Duration = Duration::from_secs(1);
 
 /// The health of all endpoints, by index.
@@ -33,11 +33,11 @@ pub(crate) struct Health(Vec<Endpoint>);
 /// An endpoint's rank for the next request, the best first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Rank {
-    /// The pause is over: the request is the endpoint's probe.
+    /// The endpoint's backoff pause is over, so the next request probes the endpoint.
     Due,
     Up,
     Slow,
-    /// Down until this moment.
+    /// The endpoint counts as down until this time.
     Down(Moment),
 }
 
@@ -58,7 +58,7 @@ impl Health {
         }
     }
 
-    /// Records that a request is sent to an endpoint. A probe postpones the next probe.
+    /// Records that a request is sent to an endpoint. If the request is a probe, the next probe is postponed.
     pub(crate) fn sent(&mut self, endpoint: usize, now: Moment) {
         self.0[endpoint].take_try(now);
     }
@@ -86,8 +86,8 @@ impl Health {
         }
     }
 
-    /// Notes the failure of a request or connection that began at `began`. The first pause is at least as
-    /// long as `cost`.
+    /// Records the failure of a request or connection that began at `began`. The endpoint's first backoff pause lasts
+    /// at least `cost`.
     pub(crate) fn failed(
         &mut self,
         endpoint: usize,
@@ -109,7 +109,7 @@ impl Health {
         tries.min_by_key(|(_, time)| *time).unwrap_or_default()
     }
 
-    /// Shortens all pauses to `pause`, for requests that no endpoint can take.
+    /// Shortens all backoff pauses to `pause`, because requests are waiting and no endpoint is available.
     pub(crate) fn hurry(&mut self, pause: Duration) {
         self.0.iter_mut().for_each(|endpoint| endpoint.hurry(pause));
     }

@@ -15,7 +15,7 @@ use crate::version::History;
 pub struct KeptTombstone {
     pub node: NodeId,
     pub others: Vec<NodeId>,
-    /// The slice of its key.
+    /// The slice of the tombstone's key.
     pub slice: SliceId,
     /// The owner's clock of the slice.
     pub clock: SliceClock,
@@ -41,7 +41,7 @@ impl GcRounds {
             self.stage_waits(now),
         ];
         let first = steps.into_iter().find(|waits| !waits.is_empty());
-        // A node without peers continues at its next round.
+        // No peer blocks the tombstone, so GC continues with the node's next round.
         first.unwrap_or_else(|| vec![TombstoneWait::GracePeriod { left_ms: 0 }])
     }
 
@@ -73,7 +73,7 @@ impl GcRounds {
             .collect()
     }
 
-    /// The reasons why the current round waits.
+    /// The reasons why the current GC round can't advance.
     pub fn stage_waits(&self, now: Moment) -> Vec<TombstoneWait> {
         let peers = match &self.step {
             Stage::Aging(until) if now < *until => {

@@ -1,28 +1,28 @@
-//! Moves places until each node has its share, with the fewest places moved.
+//! Moves places (partition replicas) between nodes until each node has its share, with as few moves as possible.
 //!
-//! This is a minimum-cost flow by successive shortest paths (Ahuja, Magnanti, Orlin: Network Flows,
-//! section 9.7) on a graph that is never written down: it would have an arc for each partition and node.
-//! Its vertices are the nodes, and an arc leads from a to b where b may take a place of a. The length of an arc is the
-//! number of moves that this adds: 1, 0, or −1 where b regains a place that it had. Each path leads from a node with
-//! too many places to one with too few, and each place on it goes one node further.
+//! The algorithm is a minimum-cost flow by successive shortest paths (Ahuja, Magnanti, Orlin: Network Flows, section
+//! 9.7). The graph is implicit, since it would need an arc for each partition and node. The vertices are the nodes, and
+//! an arc leads from node a to node b if b may take over a replica from a. An arc's length is the number of transfers
+//! that this handover adds: 1, 0, or −1 if b gets back a partition that b owns now. A path leads from a node with too
+//! many replicas to a node with too few, and each node on the path hands one replica to the next node.
 //!
-//! One more vertex, the *pool*, stands for the rounding of shares: a node that may have one more place
-//! leads to it, and it leads to each node that can spare one.
+//! An extra vertex, the *pool*, models the rounding of shares: an arc leads to the pool from each node that may own one
+//! more replica, and from the pool to each node that can spare a replica.
 //!
-//! Potentials make all lengths at least 0, so that a path is found in rounds of growing length, the fewest
-//! arcs first. The latter matters: of two shortest paths, the one with more arcs may use a partition twice in
-//! a way that breaks its rules.
+//! A potential for each node makes all arc lengths non-negative, so the search can try paths by growing length, and by
+//! fewest arcs within a length. Fewest arcs matters: of two shortest paths, the path with more arcs may move two
+//! replicas of one partition, and so break the partition's rules on distinct owners and zones.
 
 use super::places::Places;
 use super::shares::Bounds;
 
-/// The most moves that one change of owner adds.
+/// The most replica transfers that giving one place to another node can add.
 const MOVES_MAX: i64 = 1;
 
-/// Which nodes may take a place from its owner.
+/// The rules that decide which nodes may take over a place (a partition replica) from its owner.
 pub trait Rules {
-    /// Adds each node of `open` that may take the place, with the number of moves that this adds. It may omit nodes
-    /// beyond `moves_max`, and add nodes outside `open`.
+    /// Adds each node in `open` that may take over the place, with the number of transfers that the handover adds. An
+    /// implementation may omit nodes that add more than `moves_max` transfers, and may add nodes outside `open`.
     fn takers(
         &self,
         places: &Places,
@@ -36,36 +36,36 @@ pub trait Rules {
     fn left(&mut self, partition: usize, node: usize);
 }
 
-/// The solver. At the start, no swap within one partition may save moves.
+/// The solver that balances replicas among nodes. Its input must have no swap within a partition that saves moves.
 pub struct Balance<'a, R> {
     pub places: &'a mut Places,
     pub rules: &'a mut R,
     bounds: &'a [Bounds],
-    /// One for each node, and one for the pool.
+    /// The potential of each node, followed by the potential of the pool.
     potentials: Vec<i64>,
 }
 
-/// An arc's tail: a vertex, and the place that it gives away. The pool gives none.
+/// The start of an arc: a node and the place that the node gives away, or the pool and no place.
 type Origin = (usize, Option<usize>);
 
-/// How a vertex was reached.
+/// How the search has reached a node or the pool.
 #[derive(Clone, Copy)]
 struct Label {
     distance: i64,
     from: Option<Origin>,
 }
 
-/// One search for a path.
+/// One search for a path from a node with too many places to a node with too few.
 struct Search {
-    /// The distance that is being searched, and the number of arcs.
+    /// The path length that the search is trying now; `arcs` is the current number of arcs.
     distance: i64,
     arcs: usize,
-    /// Whether no vertex is further away.
+    /// Whether no node is further away than `distance`.
     is_complete: bool,
     labels: Vec<Option<Label>>,
-    /// The vertices with a label, by the number of arcs that lead to them.
+    /// The vertices (nodes or the pool) that the search has reached, by the number of arcs that lead to them.
     reached: Vec<Vec<usize>>,
-    /// The nodes without a label.
+    /// The nodes that the search has not reached yet.
     open: Vec<usize>,
     /// The pool's surplus of places; a deficit if below 0.
     pool: i64,
@@ -81,7 +81,7 @@ impl<'a, R: Rules> Balance<'a, R> {
         }
     }
 
-    /// Moves places until no node with too many can pass one on to a node with too few.
+    /// Moves places between nodes until no node above its share can pass a place on to a node below its share.
     pub fn settle(mut self) {
         while let Some((search, end)) = self.search() {
             self.shift_potentials(&search, end);
@@ -89,7 +89,7 @@ impl<'a, R: Rules> Balance<'a, R> {
         }
     }
 
-    /// The shortest path from any vertex with a surplus to any with a deficit.
+    /// The shortest path from a vertex (a node or the pool) with too many places to a vertex with too few.
     fn search(&self) -> Option<(Search, usize)> {
         let mut search = self.start()?;
         loop {
@@ -104,7 +104,7 @@ impl<'a, R: Rules> Balance<'a, R> {
         }
     }
 
-    /// Labels the vertices with a surplus; `None` if there are none.
+    /// Starts a search at the vertices (nodes or the pool) with too many places; `None` if no vertex has too many.
     fn start(&self) -> Option<Search> {
         let has_too_much = |node: &usize| self.places.count(*node) > self.bounds[*node].most;
         let (mut sources, open): (Vec<_>, Vec<_>) = (0..self.pool()).partition(has_too_much);
@@ -130,12 +130,12 @@ impl<'a, R: Rules> Balance<'a, R> {
         })
     }
 
-    /// The number of the pool: the one after the last node.
+    /// The vertex number of the pool, which follows the number of the last node.
     fn pool(&self) -> usize {
         self.bounds.len()
     }
 
-    /// By how many places the nodes would own more than there are, once each is within its bounds.
+    /// The sum of all nodes' place counts, each clamped to the node's share, minus the number of places that exist.
     fn surplus_of_pool(&self) -> i64 {
         let nodes = self.bounds.iter().enumerate();
         let settled =
@@ -143,12 +143,12 @@ impl<'a, R: Rules> Balance<'a, R> {
         settled.sum::<usize>() as i64 - self.places.len() as i64
     }
 
-    /// Labels the vertices at the current distance, the fewest arcs first. Ends at a vertex with a deficit.
+    /// Visits the vertices at the current distance, fewest arcs first. Stops at a node or pool with too few places.
     fn sweep(&self, search: &mut Search) -> Option<usize> {
         search.arcs = 0;
         while let Some(reached) = search.reached.get(search.arcs).cloned() {
             search.arcs += 1;
-            // The pool first: it costs one check, and is often the target.
+            // Try the pool first: the pool costs one check, and is often the end of the path.
             let mut nodes = reached.iter();
             let end = nodes.find_map(|from| self.follow_to_pool(search, *from));
             let mut nodes = reached.iter();
@@ -165,7 +165,7 @@ impl<'a, R: Rules> Balance<'a, R> {
         has_room.then(|| self.reach(search, (from, None), &[(self.pool(), 0)]))?
     }
 
-    /// Follows the arcs of one vertex to all nodes without a label.
+    /// Visits each node that is not reached yet and may take a place from `from`, which is a node or the pool.
     fn follow(&self, search: &mut Search, from: usize) -> Option<usize> {
         let mut takers = Vec::new();
         if from == self.pool() {
@@ -173,7 +173,7 @@ impl<'a, R: Rules> Balance<'a, R> {
             takers.extend(search.open.iter().filter(can_spare).map(|node| (*node, 0)));
             return self.reach(search, (from, None), &takers);
         }
-        // No node has a potential above 0, so a node that takes more moves is further away.
+        // No node has a potential above 0, so a node whose takeover adds more than `moves_max` moves is too far away.
         let moves_max = search.distance - search.distance_of(from) - self.potentials[from];
         search.is_complete &= moves_max >= MOVES_MAX;
         self.places.held(from).iter().find_map(|place| {
@@ -185,7 +185,7 @@ impl<'a, R: Rules> Balance<'a, R> {
         })
     }
 
-    /// Labels the takers that are at the current distance. Ends at one with a deficit.
+    /// Visits the nodes in `takers` that are at the current distance. Stops at a node with too few places.
     fn reach(&self, search: &mut Search, from: Origin, takers: &[(usize, i64)]) -> Option<usize> {
         let start = search.distance_of(from.0) + self.potentials[from.0];
         let mut labelled = false;
@@ -211,7 +211,7 @@ impl<'a, R: Rules> Balance<'a, R> {
         self.places.count(vertex) < self.bounds[vertex].least
     }
 
-    /// Gives each arc of the path the length 0, and leaves no arc negative.
+    /// Adjusts the nodes' potentials so that each arc of the found path has length 0, and no arc is negative.
     fn shift_potentials(&mut self, search: &Search, end: usize) {
         let length = search.distance_of(end);
         for (potential, label) in self.potentials.iter_mut().zip(&search.labels) {
@@ -237,7 +237,7 @@ impl Search {
         self.labels[vertex].map_or(0, |label| label.distance)
     }
 
-    /// Labels a vertex, if it has no label and is within the distance being searched.
+    /// Marks a node or the pool as reached, if it is not reached yet and is within the current search distance.
     fn label(&mut self, vertex: usize, distance: i64, from: Origin) -> bool {
         if self.labels[vertex].is_some() {
             return false;

@@ -1,5 +1,5 @@
-//! Gives empty places to nodes that have too few, in turns: a node of twice the capacity has twice as many
-//! turns. Each round is in another random order, so that all nodes meet all others.
+//! Assigns unowned places (partition replicas) in turns to nodes below their share; a node of twice the capacity gets
+//! twice as many turns. Each round has another random order, so that every node shares partitions with all others.
 
 use std::collections::BTreeSet;
 
@@ -9,10 +9,10 @@ use super::owner_sets::OwnerSets;
 use super::places::Places;
 use super::shares::Bounds;
 
-/// The turns to come: the earliest time first, with its node.
+/// The pending turns as (time, node), the earliest first. At its turn a node gets one place.
 type Turns = BTreeSet<(u64, usize)>;
 
-/// Fills empty places as far as possible without moving others.
+/// Assigns as many unowned places as possible without moving a place that has an owner.
 pub fn fill(places: &mut Places, sets: &OwnerSets<'_>, bounds: &[Bounds]) {
     let mut turns: Turns = (0..sets.nobody())
         .filter_map(|node| turn(places, bounds, node))
@@ -31,7 +31,7 @@ pub fn fill(places: &mut Places, sets: &OwnerSets<'_>, bounds: &[Bounds]) {
     }
 }
 
-/// When a node with too few places gets its next one: at a random time within its interval per place.
+/// The time at which a node below its share gets its next place: a random time within the interval for that place.
 fn turn(places: &Places, bounds: &[Bounds], node: usize) -> Option<(u64, usize)> {
     let (count, share) = (places.count(node) as u64, bounds[node].least as u64);
     let time = (count << 32) + (random(node as u64, count) >> 32);

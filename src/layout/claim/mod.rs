@@ -1,14 +1,14 @@
-//! The claim: which nodes own which partition, from their capacities and zones.
+//! The claim: decides which nodes own each partition, from the nodes' capacities and zones.
 //!
-//! In this order, a layout has
+//! The claim has these goals for a layout, in order of priority:
 //!
 //! 1. distinct owners in each partition, in as many zones as there are;
 //! 2. balance: each node has its share by capacity, rounded up or down;
 //! 3. the fewest moves from the current layout: first for the largest n, then for buckets with a smaller n;
 //! 4. an even spread: the load of a failed node goes to many others.
 //!
-//! The first three are exact, by a minimum-cost flow; the fourth is improved by swaps that cost no move.
-//! The same input gives the same layout on every machine.
+//! A minimum-cost flow meets the first three goals exactly. Swaps of owners that add no transfer then improve the
+//! spread. The same input gives the same layout on every machine.
 
 mod balance;
 mod fill;
@@ -29,8 +29,8 @@ use shares::{Bounds, Shares};
 
 use crate::node::NodeId;
 
-/// The owners of each partition in order of preference: a bucket with n = k takes the first k. There are
-/// [`ClaimRequest::depth`] of them, or as many as there are nodes with a capacity.
+/// The owners of each partition in order of preference: a bucket with n = k uses the first k owners. A partition has
+/// [`ClaimRequest::depth`] owners, or all nodes with a capacity if there are fewer such nodes.
 pub fn claim(request: &ClaimRequest<'_>) -> Result<Vec<Vec<NodeId>>, ClaimError> {
     request::check(request)?;
     let roster = Roster::new(request.candidates);

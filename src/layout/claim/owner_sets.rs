@@ -1,17 +1,17 @@
-//! Which nodes may own a partition together: distinct ones, and in each zone as many as its share allows.
+//! Which nodes may own a partition together: distinct nodes, and from each zone as many as the zone's share allows.
 
 use super::balance::Rules;
 use super::places::Places;
 use super::roster::{Former, Roster};
 use super::shares::{Bounds, Shares};
 
-/// The rules of a table that has all owners of each partition. A place without an owner belongs to *nobody*,
-/// the number after the last node.
+/// The rules for choosing the full set of owners of each partition. A place without an owner belongs to *nobody*, a
+/// placeholder whose number follows the number of the last node.
 pub struct OwnerSets<'a> {
     roster: &'a Roster,
     former: &'a Former,
     zones: &'a [Bounds],
-    /// How many places of each partition are bound to some zone.
+    /// How many places of each partition are reserved for the minimum shares of the zones.
     bound: usize,
     depth: usize,
 }
@@ -20,7 +20,7 @@ pub struct OwnerSets<'a> {
 struct Gap<'a, I> {
     sets: &'a OwnerSets<'a>,
     others: I,
-    /// Whether all empty places are needed for zones that lack an owner.
+    /// Whether all empty places of the partition are reserved for zones that lack an owner.
     is_bound: bool,
 }
 
@@ -40,7 +40,7 @@ impl<'a> OwnerSets<'a> {
         self.roster.len()
     }
 
-    /// The current layout without the owners that the rules forbid: each partition keeps as many as it may.
+    /// The current layout without the owners that break the rules. Each partition keeps as many owners as possible.
     pub fn kept(&self, partitions: usize) -> Places {
         let all = (0..partitions).flat_map(|partition| {
             let mut owners = Vec::with_capacity(self.depth);
@@ -60,19 +60,19 @@ impl<'a> OwnerSets<'a> {
         self.gap(self.owners_beside(places, place)).admits(node)
     }
 
-    /// The moves that a change of owner adds.
+    /// The number of replica transfers that are added when a partition's place passes from node `from` to node `to`.
     pub fn moves(&self, partition: usize, from: usize, to: usize) -> i64 {
         let kept = |node| self.former.kept(partition, self.depth, node);
         kept(from) - kept(to)
     }
 
-    /// Whether a place has an owner that its partition did not have.
+    /// Whether the owner of a place is a new owner of the partition.
     pub fn is_new(&self, places: &Places, place: usize) -> bool {
         let partition = places.partition(place);
         self.former.kept(partition, self.depth, places.owner(place)) == 0
     }
 
-    /// A former owner that a partition has lost, if that node still owns other partitions.
+    /// A node that no longer owns this partition, but still owns other partitions.
     pub fn lost(&self, places: &Places, partition: usize) -> Option<usize> {
         let is_lost = |node: &usize| !places.owners(partition).contains(node);
         self.former.owners(partition, self.depth).find(is_lost)
@@ -112,7 +112,7 @@ impl Rules for OwnerSets<'_> {
             }
         };
         if self.moves(partition, owner, self.nobody()) > moves_max {
-            // Only former owners of the partition add fewer moves.
+            // Only a former owner of the partition can take the place with so few added moves.
             self.former.owners(partition, self.depth).for_each(add);
         } else {
             open.iter().for_each(|node| add(*node));
@@ -137,7 +137,7 @@ impl<I: Iterator<Item = usize> + Clone> Gap<'_, I> {
         self.in_zone(self.others.clone(), zone) < most
     }
 
-    /// How many of the other owners are needed to meet the minimum of their zones.
+    /// How many of the partition's other owners are needed to meet the minimum shares of their zones.
     fn in_bound_places(&self) -> usize {
         let is_needed = |(before, node): &(usize, usize)| {
             let zone = self.sets.roster.zones[*node];

@@ -1,6 +1,6 @@
 //! The owner of each place, indexed by partition and by node.
 
-/// A table of partitions with the same number of places each. A place is known by its number:
+/// A table of the owners of all partitions. Each partition has `width` places, one per replica, and a place's number is
 /// partition × width + position.
 pub struct Places {
     width: usize,

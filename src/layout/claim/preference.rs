@@ -1,16 +1,16 @@
-//! The order of the owners. A bucket with n = k takes the first k of them, so each prefix of the lists has to
-//! be balanced as well, and to reach as many zones as it can.
+//! Orders the owners of each partition. A bucket with n = k uses the first k owners, so for every k the first k owners
+//! must be balanced among the nodes too, and must span as many zones as possible.
 //!
-//! From the full depth downwards, each partition puts one of its owners last, and repeats with the rest. Their shares
-//! are known, so this is the same flow problem again, with one choice in each partition. It has a solution within the
-//! rounding of the shares if the nodes are well mixed; otherwise the nearest is taken.
+//! Each partition picks its last owner, then its last but one, and so on. Every node's share of the remaining positions
+//! is known, so each pick is the flow problem of `balance.rs` with one choice per partition. If the nodes are well
+//! mixed, a solution exists within the rounded shares; otherwise the closest solution is used.
 
 use super::balance::{Balance, Rules};
 use super::places::Places;
 use super::roster::{Former, Roster};
 use super::shares::{Bounds, Shares};
 
-/// The rules of a table with all owners but the last one.
+/// The rules for choosing which owners of each partition come before the last owner.
 struct Prefixes<'a> {
     roster: &'a Roster,
     former: &'a Former,
@@ -41,7 +41,7 @@ pub fn ordered(sets: &Places, roster: &Roster, former: &Former) -> Vec<Vec<usize
     lists
 }
 
-/// Takes the last owner from each partition, so that `depth` are left.
+/// Removes the last owner from each partition, so that `depth` owners are left.
 fn shorten(rest: &mut [Vec<usize>], roster: &Roster, former: &Former, depth: usize) -> Vec<usize> {
     let shares = Shares::new(roster, rest.len(), depth);
     let mut prefixes = Prefixes {
@@ -61,7 +61,7 @@ fn shorten(rest: &mut [Vec<usize>], roster: &Roster, former: &Former, depth: usi
 }
 
 impl Prefixes<'_> {
-    /// A first choice of the last owner: if possible a node outside the former prefix, then the largest surplus.
+    /// Picks each partition's initial last owner: preferably a node new to the prefix, then the most overloaded node.
     fn choose(&mut self, rest: &mut [Vec<usize>], shares: &[Bounds]) {
         let mut surplus: Vec<_> = shares.iter().map(|share| -(share.most as i64)).collect();
         rest.iter().flatten().for_each(|owner| surplus[*owner] += 1);
@@ -76,8 +76,8 @@ impl Prefixes<'_> {
         }
     }
 
-    /// Whether the other owners still meet the shares of their zones. Some owner can always be last: all owners
-    /// together have one place more than the shares of the zones.
+    /// Whether a partition's other owners still meet the shares of their zones if `owner` is last. Some owner can
+    /// always be last, since the partition has one more owner than the zones' shares add up to.
     fn may_be_last(&self, owners: &[usize], owner: usize) -> bool {
         let zone_of = |owner: &usize| self.roster.zones[*owner];
         let in_zone = |zone| owners.iter().filter(|owner| zone_of(owner) == zone).count();

@@ -8,17 +8,17 @@ use thiserror::Error;
 use crate::limits::{MEMBERS_MAX, N_MAX};
 use crate::node::NodeId;
 
-/// The most partitions: their ids have 16 bits.
+/// The largest number of partitions, since a partition id has 16 bits.
 const PARTITIONS_MAX: usize = 1 << 16;
 
 /// A member that may own partitions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Candidate {
     pub node: NodeId,
-    /// Its share of all places relative to other nodes, in any unit. A node with 0 owns nothing: it is being
-    /// decommissioned.
+    /// The node's share of all replicas relative to other nodes, in any unit. A node with capacity 0 is being
+    /// decommissioned, and owns nothing.
     pub capacity: u32,
-    /// Its failure domain: a rack, a room or a data centre.
+    /// The node's failure domain: a rack, a room or a data centre.
     pub zone: String,
 }
 
@@ -35,13 +35,13 @@ pub struct ClaimRequest<'a> {
     pub current: &'a [Vec<NodeId>],
 }
 
-/// Why there is no layout.
+/// Why the claim can't compute a layout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum ClaimError {
-    /// The number of partitions is not possible.
+    /// The number of partitions is invalid.
     #[error("{partitions} partitions: there must be 1 to {PARTITIONS_MAX}")]
     Partitions { partitions: usize },
-    /// The number of owners is not possible.
+    /// The number of owners per partition is invalid.
     #[error("{depth} owners for each partition: there must be 1 to {N_MAX}")]
     Depth { depth: usize },
     /// The current layout has another number of partitions.

@@ -1,17 +1,17 @@
-//! The nodes that can own something, as numbers from zero: the solver's tables are indexed by them.
+//! The nodes that can own partitions, numbered from zero so that they can index the solver's tables.
 
 use std::collections::BTreeMap;
 
 use super::request::{Candidate, ClaimRequest};
 use crate::node::NodeId;
 
-/// The candidates with a capacity, by id, so that their order in the input does not matter.
+/// The candidates with a capacity, sorted by id so that their order in the input does not matter.
 pub struct Roster {
-    /// Their ids, in ascending order.
+    /// The node ids, in ascending order.
     pub nodes: Vec<NodeId>,
-    /// The capacity of each.
+    /// The capacity of each node.
     pub capacities: Vec<u32>,
-    /// The zone of each, as a number from zero.
+    /// The zone of each node, as a number from zero.
     pub zones: Vec<usize>,
     pub zone_count: usize,
 }
@@ -42,7 +42,7 @@ impl Roster {
 pub struct Former(Vec<Vec<Option<usize>>>);
 
 impl Former {
-    /// Nodes outside the roster keep their position in the lists, so that prefixes do not change.
+    /// A node outside the roster leaves a gap in each owner list, so that the other owners keep their positions.
     pub fn new(request: &ClaimRequest<'_>, roster: &Roster) -> Self {
         let number = |node: &NodeId| roster.nodes.binary_search(node).ok();
         let numbers = |list: &Vec<NodeId>| list.iter().map(number).collect();
@@ -56,7 +56,7 @@ impl Former {
         self.0[partition].iter().take(depth).filter_map(|one| *one)
     }
 
-    /// Whether a node was among the first `depth` owners of a partition: 1 or 0, to be summed up.
+    /// 1 if a node was among the first `depth` owners of a partition, otherwise 0.
     pub fn kept(&self, partition: usize, depth: usize, node: usize) -> i64 {
         i64::from(self.owners(partition, depth).any(|owner| owner == node))
     }

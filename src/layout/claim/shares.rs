@@ -1,13 +1,13 @@
-//! The ideal share of each node, rounded both ways: places in proportion to capacity, as far as distinct
-//! nodes and zones allow.
+//! Each node's ideal number of places (partition replicas), rounded down and up. The number is proportional to the
+//! node's capacity, as far as the rules on distinct owners and zones allow.
 //!
-//! A node has at most one place in a partition. Any share beyond that goes to the other nodes by capacity. The same
-//! holds for a zone if there are enough zones for each owner to be in its own; with fewer zones, every zone has at
-//! least one place in each partition, even if its nodes are small.
+//! A node has at most one place in a partition, and any excess share goes to the other nodes by capacity. A zone also
+//! has at most one place in a partition, if there are at least as many zones as owners. With fewer zones, every zone
+//! has at least one place in each partition, even if the zone's nodes are small.
 //!
-//! If every partition were cut up among all nodes by these shares, all limits would be kept. By the
-//! integrality of flows there is then a layout of whole places in which every number below is one of its two
-//! roundings (Ahuja, Magnanti, Orlin: Network Flows, chapter 9).
+//! If nodes could own fractions of a replica, these shares would meet all limits exactly. By the integrality of flows,
+//! a layout of whole replicas therefore exists in which each node and each zone has its share rounded down or up
+//! (Ahuja, Magnanti, Orlin: Network Flows, chapter 9).
 
 use super::roster::Roster;
 
@@ -18,7 +18,7 @@ pub struct Bounds {
     pub most: usize,
 }
 
-/// The shares at one depth.
+/// The shares of all nodes and zones, for one number of owners per partition.
 pub struct Shares {
     /// The places of each node, in all partitions together.
     pub nodes: Vec<Bounds>,
@@ -26,7 +26,7 @@ pub struct Shares {
     pub zones: Vec<Bounds>,
 }
 
-/// Places for each unit of capacity, as a fraction; all in `u128`, so that nothing is rounded.
+/// The number of places per unit of capacity, as an exact fraction of two `u128`.
 #[derive(Clone, Copy)]
 struct Rate {
     places: u128,
@@ -62,7 +62,7 @@ fn bounds(places: u128, of: u128) -> Bounds {
 }
 
 impl Rate {
-    /// The rate at which the nodes have `places` in total, with at most one per node and partition.
+    /// The rate at which the nodes own `places` places in total, if no node has two places in one partition.
     fn new(mut capacities: Vec<u32>, places: usize, partitions: usize) -> Self {
         capacities.sort_unstable_by(|one, other| other.cmp(one));
         let partitions = partitions as u128;
@@ -91,8 +91,8 @@ impl Rate {
     }
 }
 
-/// The rate of each zone. Zones have a common rate, unless it would put a zone over its maximum or under its minimum:
-/// such a zone gets exactly one place in each partition.
+/// The places per unit of capacity in each zone. All zones have the same rate, except that a zone that would exceed its
+/// maximum or miss its minimum gets exactly one place in each partition.
 fn zone_rates(roster: &Roster, partitions: usize, depth: usize) -> Vec<Rate> {
     let scarce = roster.zone_count < depth;
     let mut single = vec![false; roster.zone_count];

@@ -1,8 +1,8 @@
-//! Spreads the load of a failed node. The nodes that share partitions with it take over its load, so every pair of
-//! nodes should share equally many partitions, relative to their sizes.
+//! Spreads the load of a failed node. The nodes that share partitions with a failed node take over its load, so every
+//! pair of nodes should share equally many partitions, relative to their sizes.
 //!
-//! Finding the optimum would take too long, so this swaps pairs of places while that helps. It only touches places that
-//! get another owner anyway. No swap adds a move, or changes how many places a node has.
+//! An optimal spread would take too long to find, so pairs of replicas swap owners while the spread improves. Only
+//! replicas that move anyway are swapped. No swap adds a transfer, or changes how many replicas a node has.
 
 use super::fill::random;
 use super::owner_sets::OwnerSets;
@@ -12,7 +12,7 @@ use super::places::Places;
 const TRIALS_MAX: usize = 1 << 21;
 const ROUNDS_MAX: usize = 32;
 
-/// The weight of a node with one place; others weigh less in proportion.
+/// The weight of a node with one place. A node with k places has 1/k of this weight.
 const WEIGHT: usize = 1 << 20;
 
 /// A layout whose places are being swapped.
@@ -51,8 +51,8 @@ pub fn spread(places: &mut Places, sets: &OwnerSets<'_>) {
 }
 
 impl Spread<'_> {
-    /// A place to swap with: another moved place, or one that this place's former owner has kept and then gives away
-    /// instead.
+    /// Picks a place to swap owners with `place`: either another place that moves, or a place that is still held by the
+    /// former owner of `place`. In the second case, the former owner gives away that other place instead.
     fn partner(&self, new: &[usize], place: usize, chance: usize) -> usize {
         let (kind, chance) = (chance % 2, chance / 2);
         let lost = self.sets.lost(self.places, self.places.partition(place));
@@ -63,7 +63,7 @@ impl Spread<'_> {
         from[chance % from.len()]
     }
 
-    /// Swaps the owners of two places, if that is allowed and better.
+    /// Swaps the owners of two places, if the rules allow the swap and the swap improves the spread.
     fn exchange(&mut self, one: usize, other: usize) -> bool {
         if !self.may_exchange(one, other) {
             return false;
@@ -113,8 +113,8 @@ impl Meetings {
         meetings
     }
 
-    /// Counts one more partition that a node shares with others; returns how much worse the spread gets: the
-    /// sum of the squares of all counts, by weight.
+    /// Counts one more partition that `node` shares with each of `others`. Returns how much worse the spread gets,
+    /// measured as the weighted sum of the squared numbers of partitions that pairs of nodes share.
     fn meet(&mut self, node: usize, others: impl Iterator<Item = usize>) -> u64 {
         others.map(|other| self.change(node, other, 1)).sum()
     }

@@ -9,7 +9,7 @@ use crate::node::NodeId;
 /// The number of one proposal, ordered by round and then by the proposer's id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Ballot {
-    /// Grows with each attempt. It is the first field, so it dominates the order.
+    /// The round grows with each retry of a proposal. Ballots are ordered by round first, since it is the first field.
     pub round: u64,
     pub proposer: NodeId,
 }

@@ -1,8 +1,8 @@
-//! Every run of two proposers and three voters, within a number of attempts and lost disks.
+//! A model check of Paxos: all runs of two proposers and three voters, up to a limit of retries and lost disks.
 //!
-//! A request to accept a value reaches each voter at any time, several times, or never, even when its
-//! proposer has begun another attempt. A proposer may begin one at any time, even when its value is
-//! chosen: then it stands for one that did not hear of it. It hears of it at any time, or never. What is left out adds no further outcome:
+//! An accept request reaches each voter at any time, several times, or never, even after its proposer has retried. A
+//! proposer may retry at any time, even after its value is chosen, as if the replies were lost. A proposer learns that
+//! its value is chosen at any time, or never. The model omits these cases, which add no further outcome:
 //!
 //! - A promise arrives at once. A late one delays the next request, which may be late anyway; a lost promise
 //!   is as good as none.
@@ -72,7 +72,7 @@ fn two_nodes_agree_on_one_value() {
     assert_agreement([1, 2], [1, 1], 0);
 }
 
-/// A node that was restarted, and has forgotten its first proposal, makes another with the same ballot.
+/// A restarted node has lost its first proposal, and makes a second proposal with the same ballot.
 #[test]
 fn two_proposals_of_one_node_agree_on_one_value() {
     assert_agreement([1, 1], [1, 1], 0);
@@ -118,7 +118,7 @@ fn the_search_should_find_a_proposer_that_follows_a_late_majority() {
     assert_found([1, 2], 2, Mistake::LateMajoritiesCount);
 }
 
-/// The first proposer begins a lineage without the last voter. That fails, and an ordinary value is proposed.
+/// The first proposer fails to begin a lineage without the last voter, and then proposes an ordinary value.
 fn with_a_lineage(proposer: u64) -> Cluster {
     Cluster::proposing([['C', 'a'], ['b', 'b']], [0, proposer], [1, 1], 0)
 }

@@ -8,7 +8,7 @@ use crate::node::NodeId;
 
 /// A value that can be proposed.
 pub trait Value: Clone {
-    /// Whether its proposer has to propose another value instead, which a voter has accepted.
+    /// Whether the proposer of this value must instead propose `accepted`, which a voter has accepted.
     fn must_adopt(&self, accepted: &Self) -> bool;
 
     /// Whether a voter that accepts this value discards `accepted`, which it has accepted earlier.
@@ -19,9 +19,9 @@ pub trait Value: Clone {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Voters {
     pub nodes: Vec<NodeId>,
-    /// The force-removed nodes: they never vote again.
+    /// The force-removed nodes, which never vote again.
     pub lost: BTreeSet<NodeId>,
-    /// Whether all have to agree from the first round on.
+    /// Whether all voters have to agree, starting with the first round.
     pub are_all_asked: bool,
 }
 
@@ -45,7 +45,7 @@ impl Voters {
         }
     }
 
-    /// The round of their first proposal.
+    /// The round of the first proposal to these voters.
     pub fn first_round(&self) -> u64 {
         match self.are_all_asked {
             true => Ballot::FIRST_ROUND_OF_ALL,
@@ -54,12 +54,12 @@ impl Voters {
     }
 }
 
-/// One attempt of one proposer, at one ballot.
+/// One proposer's attempt to have a value chosen, at one ballot.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Proposal<V> {
     ballot: Ballot,
     own: V,
-    /// The value accepted at the newest ballot, which replaces the proposer's own.
+    /// The value that a voter has accepted at the newest ballot. This value replaces the proposer's own value.
     adopted: Option<Accepted<V>>,
     stage: Stage,
     voters: Voters,
@@ -87,20 +87,20 @@ pub enum Request<V> {
 /// What the proposer does next.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ProposalStep<V> {
-    /// Send this request to these voters at once. It is returned once.
+    /// Send this request to these voters at once. Each request is returned only once.
     Send(Request<V>, Vec<NodeId>),
     /// Wait for the next reply.
     Wait,
-    /// This value is chosen, permanently. It may be the value of another proposer.
+    /// This value is permanently chosen, and may be the value of another proposer.
     Chosen(V),
-    /// This attempt has failed: another proposer has a newer ballot, or a unanimous round is needed. The proposer waits
+    /// The proposal has failed: another proposer has a newer ballot, or a unanimous round is needed. The proposer waits
     /// for a random time, so that two proposers don't preempt each other for ever, and retries with this round.
     Preempted {
-        /// Newer than all rounds that the voters have promised.
+        /// A round that is newer than all rounds that the voters have promised.
         round: u64,
     },
-    /// The end of this attempt. A value that was sent to be accepted may still be chosen, by a later
-    /// proposal of any node.
+    /// The proposal has failed, since too few voters are available. A value that was sent in an accept request may
+    /// still be chosen by a later proposal of any node.
     Missing(VotersMissing),
 }
 
@@ -126,7 +126,7 @@ impl<V: Value> Proposal<V> {
         self.ballot
     }
 
-    /// The next step. Ask for it at the beginning and after each reply.
+    /// The proposer's next step. Call this after `begin`, and after each reply.
     pub fn step(&mut self) -> ProposalStep<V> {
         if self.stage == Stage::Begun {
             return self.send(Stage::Preparing, Request::Prepare(self.ballot));

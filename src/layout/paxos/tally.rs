@@ -8,7 +8,7 @@ use crate::node::NodeId;
 /// The replies so far, by voter.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Tally {
-    /// The voters that have to agree.
+    /// The number of voters that have to agree.
     required: usize,
     replies: BTreeMap<NodeId, Reply>,
 }
@@ -29,9 +29,9 @@ pub(super) enum Outcome {
     Open,
     /// A majority has agreed.
     Agreed,
-    /// A majority is available, but too many voters have promised a newer ballot.
+    /// Enough voters are available, but too many voters have promised a newer ballot.
     Preempted,
-    /// Too many votes are lost for any majority.
+    /// So many voters have lost their votes that no majority is possible.
     VotesLost,
     /// Too few voters are available.
     Missing(VotersMissing),
@@ -44,20 +44,20 @@ pub(super) enum Outcome {
     causes(silent, rejected)
 )]
 pub struct VotersMissing {
-    /// The voters that have to agree: a majority, or all where too many votes are lost.
+    /// The number of voters that have to agree: a majority, or all voters if too many votes are lost.
     pub required: usize,
-    /// All voters.
+    /// The number of all voters.
     pub members: usize,
-    /// The voters that have agreed or promised a newer ballot, or may still do so.
+    /// The number of voters that have agreed, have promised a newer ballot, or may still reply.
     pub available: usize,
-    /// The voters without a reply.
+    /// The voters that have not replied.
     pub silent: Vec<NodeId>,
     /// The voters that may not vote, with their reasons.
     pub rejected: Vec<(NodeId, String)>,
 }
 
 impl Tally {
-    /// An empty tally. It needs a majority, or in a unanimous round every voter that is not force-removed.
+    /// An empty tally, which needs a majority, or in a unanimous round every voter that is not force-removed.
     pub(super) fn of(voters: &Voters, ballot: Ballot) -> Self {
         let majority = voters.nodes.len() / 2 + 1;
         let replies: BTreeMap<_, _> = voters
@@ -76,14 +76,14 @@ impl Tally {
         Self { required, replies }
     }
 
-    /// The voters without a reply.
+    /// The voters that have not replied yet.
     pub(super) fn awaited(&self) -> Vec<NodeId> {
         let awaited = self.replies.iter();
         let awaited = awaited.filter(|(_, reply)| **reply == Reply::Awaited);
         awaited.map(|(voter, _)| *voter).collect()
     }
 
-    /// Records a reply, unless the voter has agreed: any later reply is to a duplicate request.
+    /// Records a voter's reply, unless the voter has agreed already: a later reply answers a duplicate request.
     pub(super) fn record(&mut self, voter: NodeId, reply: Reply) {
         if let Some(known) = self.replies.get_mut(&voter)
             && *known != Reply::Agreed

@@ -4,13 +4,13 @@ use serde::{Deserialize, Serialize};
 
 use super::{Ballot, Value};
 
-/// The vote of one store on one epoch. A voter that loses its vote could help to choose a second value. So a store that
-/// may have lost its vote takes part only in unanimous rounds, and a store that has dropped its vote because the epoch
-/// is in force refuses as [`Refused::Rejected`].
+/// The vote of one store on one epoch. A voter that loses its vote could help to choose a second value. A store that
+/// may have lost its vote therefore takes part only in unanimous rounds. A store that has dropped its vote because the
+/// epoch is in force refuses with [`Refused::Rejected`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Vote<V> {
     promised: Option<Ballot>,
-    /// None of these values replaces another.
+    /// The values that the voter has accepted. No value in this list replaces another.
     accepted: Vec<Accepted<V>>,
 }
 
@@ -26,23 +26,23 @@ pub struct Accepted<V> {
 pub struct Promise<V> {
     /// The promised ballot.
     pub ballot: Ballot,
-    /// The voter's accepted values: of values that replace each other, the last.
+    /// The values that the voter has accepted, except values that a later value has replaced.
     pub accepted: Vec<Accepted<V>>,
 }
 
 /// Why a voter neither promises nor accepts.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
 pub enum Refused {
-    /// The voter has promised another proposal.
+    /// The voter has promised the same or a newer ballot to another proposal.
     #[error("promised to ballot {promised}")]
     Preempted {
-        /// The newest ballot that it has promised.
+        /// The newest ballot that the voter has promised.
         promised: Ballot,
     },
     /// The voter may have lost a vote, and takes part only in unanimous rounds.
     #[error("its store is rebuilding, and may have lost a vote")]
     VoteLost,
-    /// The voter may not vote now. The caller of [`Vote`] decides that, before it asks for the vote.
+    /// The voter may not vote now. The caller checks this condition before it uses the [`Vote`].
     #[error("{cause}")]
     Rejected {
         /// The reason, for the operator.
@@ -50,7 +50,7 @@ pub enum Refused {
     },
 }
 
-/// A new vote, with the reply that waits until it is saved.
+/// A new vote, and the reply that may be sent only after the vote is saved.
 #[derive(Clone, Debug)]
 #[must_use = "save the vote, then send the reply"]
 pub struct Unsaved<V, R> {
@@ -68,7 +68,7 @@ impl<V> Default for Vote<V> {
 }
 
 impl<V: Value> Vote<V> {
-    /// Whether it has promised a newer ballot.
+    /// Whether the voter has promised a ballot newer than `ballot`.
     pub fn is_preempted(&self, ballot: Ballot) -> bool {
         self.promised > Some(ballot)
     }
@@ -100,7 +100,7 @@ impl<V: Value> Vote<V> {
         }
     }
 
-    /// Accepts a value, unless a newer ballot has a promise. The reply names the ballot.
+    /// Accepts a value, unless the voter has promised a newer ballot. The reply names the accepted ballot.
     pub fn accept(&self, ballot: Ballot, value: V) -> Result<Unsaved<V, Ballot>, Refused> {
         match self.promised {
             Some(promised) if promised > ballot => Err(Refused::Preempted { promised }),
@@ -132,7 +132,7 @@ impl<V, R> Unsaved<V, R> {
     }
 
     /// Returns the vote for the next request, and the reply. Call this once the vote is *synced*: a voter that replies
-    /// and then loses its vote breaks Paxos. If saving fails, drop this and send no reply.
+    /// and then loses its vote breaks Paxos. If saving fails, drop the `Unsaved` and send no reply.
     pub fn saved(self) -> (Vote<V>, R) {
         (self.vote, self.reply)
     }

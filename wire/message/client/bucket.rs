@@ -7,7 +7,7 @@ use crate::bucket::Bucket;
 /// Creates a bucket; every member has to be up.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BucketCreate {
-    /// The policy. The node ignores its id and mints one.
+    /// The policy of the new bucket. The node ignores the id in the policy, and assigns a new id.
     pub bucket: Bucket,
 }
 

@@ -28,24 +28,24 @@ pub struct LayoutStage {
 /// A change that takes effect with the next layout.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum StagedChange {
-    /// A node gets another share of the data, whatever its configuration says.
+    /// Sets a node's capacity (its share of the data), overriding the node's configuration.
     Capacity {
         node: NodeId,
-        /// Its share, relative to the other members.
+        /// The node's share of the data, relative to the other members.
         capacity: u32,
     },
-    /// A node is in another zone, whatever its configuration says.
+    /// Sets a node's zone, overriding the node's configuration.
     Zone { node: NodeId, zone: String },
     /// A new node takes over the partitions of a member.
     Replace {
         old: NodeId,
         new: NodeId,
-        /// Whether the member is force-removed: the writes that only it has are lost.
+        /// Whether the old member is force-removed, which loses the writes that no other node has.
         is_lost: bool,
     },
-    /// A lost member is force-removed, although it has the last copy of some keys.
+    /// Force-removes a lost member, even if the member has the last copy of some keys.
     RemoveWithData { node: NodeId },
-    /// All changes since the last layout are dropped, except for removed members.
+    /// Drops all changes staged since the last layout. Removed members stay removed.
     Clear,
 }
 
@@ -56,9 +56,9 @@ pub struct LayoutHistory {}
 /// The members and the layout, as one node knows them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterDescription {
-    /// The layout that the node follows.
+    /// The epoch and phase of the replying node's layout.
     pub view: View,
-    /// The slices that the current rebalance transfers.
+    /// The number of slices that the current rebalance transfers.
     pub moving: u32,
     /// The nodes that the current phase waits for.
     pub waits_for: Vec<NodeId>,
@@ -74,34 +74,34 @@ pub struct ClusterDescription {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterMember {
     pub node: NodeId,
-    /// The state that operators have given it.
+    /// The node's membership state, as set by operators.
     pub state: MemberState,
-    /// Its address for clients; empty if it has never started.
+    /// The node's address for clients; empty if the node has never started.
     pub client: String,
-    /// Its address for nodes.
+    /// The node's address for nodes.
     pub bridge: String,
-    /// Its zone in the layout; for a non-member, the zone with which it would join.
+    /// The node's zone in the layout; for a non-member, the zone with which the node would join.
     pub zone: String,
-    /// Its share of the data relative to the other members; for a non-member, the share with which it would join.
+    /// The node's share of the data relative to the other members; for a non-member, the share after joining.
     pub capacity: u32,
-    /// Another zone that the member gets with the next commit.
+    /// The member's new zone, if a change is staged for the next commit.
     pub staged_zone: Option<String>,
-    /// Another capacity that the member gets with the next commit.
+    /// The member's new capacity, if a change is staged for the next commit.
     pub staged_capacity: Option<u32>,
-    /// Whether it has a recent heartbeat.
+    /// Whether the node has a recent heartbeat.
     pub is_up: bool,
-    /// The layout that it follows.
+    /// The epoch and phase of the node's layout.
     pub view: View,
-    /// The newest epoch whose transfers it has completed.
+    /// The newest epoch for which the node has completed its transfers.
     pub copied: u64,
-    /// Whether it owns data, or may have records to drain. If false, the node may be stopped permanently.
+    /// Whether the node owns data, or may have records to drain. If false, the node may be stopped permanently.
     pub has_data: bool,
 }
 
 /// Requests the plan of the next layout.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LayoutPlan {
-    /// True to describe a layout that [`LayoutCommit`] refuses unless it is forced.
+    /// True to describe the plan even if [`LayoutCommit`] would refuse the plan without `force`.
     pub force: bool,
 }
 
@@ -109,10 +109,10 @@ pub struct LayoutPlan {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LayoutCancel {}
 
-/// Starts a layout change. The members choose one layout by Paxos, which the reply describes.
+/// Starts a layout change. The members choose one layout by Paxos, and the reply describes that layout.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LayoutCommit {
-    /// Members to force-remove, if no majority is left without them: the others begin a new lineage.
+    /// Members to force-remove when the remaining members are no majority. The remaining members begin a new lineage.
     pub without: Vec<NodeId>,
     /// True to give partitions to nodes that are down, that peers can't connect to, or that lack the disk space.
     pub force: bool,
@@ -122,18 +122,18 @@ pub struct LayoutCommit {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlannedLayout {
     pub epoch: u64,
-    /// The partitions, each of which has n owners.
+    /// The number of partitions, each of which has n owners.
     pub partitions: u32,
     /// The largest replication factor of all buckets.
     pub n: u8,
-    /// The partition replicas that get a new owner.
+    /// The number of partition replicas that get a new owner.
     pub moved: u32,
-    /// The partitions in which all owners of some bucket are force-removed, so that its keys there are lost.
+    /// The number of partitions that lose a bucket's keys, because all owners of these keys are force-removed.
     pub lost: u32,
-    /// The partitions that each node owns, by id.
+    /// How many partitions each node owns, ordered by node id.
     pub shares: Vec<MemberShare>,
-    /// The bytes of one copy of a partition, estimated from the store of the replying node. `None` if it owns no
-    /// partition or can't read them, and in the reply to a commit.
+    /// The bytes of one copy of a partition, estimated from the store of the replying node. `None` if that node owns no
+    /// readable partition, and always `None` in the reply to a commit.
     pub partition_bytes: Option<u64>,
     pub warnings: Vec<PlanWarning>,
 }
@@ -146,9 +146,9 @@ pub enum PlanWarning {
     /// A node gets over 10% more than its share by capacity, since owners must be distinct nodes in distinct zones.
     Unbalanced {
         node: NodeId,
-        /// The partitions that it will own.
+        /// The number of partitions that the node will own.
         partitions: u32,
-        /// Its share of partitions by capacity.
+        /// The number of partitions that the node's capacity would justify.
         fair: u32,
     },
 }
@@ -157,12 +157,12 @@ pub enum PlanWarning {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberShare {
     pub node: NodeId,
-    /// Partitions that it owns now.
+    /// The number of partitions that the node owns now.
     pub before: u32,
-    /// Partitions that it will own.
+    /// The number of partitions that the node will own.
     pub after: u32,
-    /// Partitions that are transferred to it.
+    /// The number of partitions that are transferred to the node.
     pub gained: u32,
-    /// Its disk; `None` if it has none or did not reply, in a forced plan, and in the reply to a commit.
+    /// The node's disk usage; `None` without a disk or a reply, in a forced plan, and in the reply to a commit.
     pub disk: Option<DiskUsage>,
 }

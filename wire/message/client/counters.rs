@@ -17,11 +17,11 @@ pub struct CountersDescription {
     pub node: NodeId,
     pub coordinators: CoordinatorCounters,
     pub replicas: ReplicaCounters,
-    /// The contents of its store; `None` until the scrub has read all of it once.
+    /// The contents of the node's store; `None` until the scrub has completed one pass.
     pub scrubbed: Option<ScrubCounters>,
-    /// The size of its store and the free space; `None` for a store without a disk.
+    /// The size of the node's store and the free space; `None` for a store without a disk.
     pub disk: Option<DiskUsage>,
-    /// Pages of keys that clients have requested.
+    /// The list requests of clients, by outcome.
     pub lists: OutcomeCounters,
     /// Restarts by the name of the actor.
     pub restarts: Vec<(String, u64)>,

@@ -26,14 +26,14 @@ pub struct QuorumOptions {
     pub explain: bool,
     /// True if only owners count, and no fallbacks.
     pub strict: bool,
-    /// True if a read that no owner replies to may return "not found", with an empty context. Otherwise the read fails
-    /// with [`RequestError::NoOwnerReplied`].
+    /// If no owner replies to a read: true returns "not found" with an empty context, and false fails the read with
+    /// [`RequestError::NoOwnerReplied`].
     #[serde(default)]
     pub notfound_ok: bool,
 }
 
 impl QuorumOptions {
-    /// The options of a read, without the numbers for writes.
+    /// These options for a read: the consistency levels of writes are cleared.
     pub fn for_read(self) -> Self {
         Self {
             w: QuorumKind::default(),
@@ -43,7 +43,7 @@ impl QuorumOptions {
         }
     }
 
-    /// The options of a write, without the numbers for reads.
+    /// These options for a write: the consistency levels of reads are cleared.
     pub fn for_write(self) -> Self {
         Self {
             r: QuorumKind::default(),
@@ -60,7 +60,7 @@ impl QuorumOptions {
 pub struct Get {
     pub bucket: String,
     pub key: Bytes,
-    /// Context that the reply has to cover, or empty.
+    /// A context whose writes the read must see; empty for no such condition.
     pub context: Bytes,
     /// Overrides of the bucket's quorum.
     pub options: QuorumOptions,
@@ -71,11 +71,11 @@ pub struct Get {
 #[serde(remote = "Self")]
 pub struct Sibling {
     pub value: Bytes,
-    /// Its content type and metadata, if it was written with any.
+    /// The value's content type and metadata, if the put included any.
     pub attributes: Option<Box<Attributes>>,
 }
 
-/// The values of a key: none if it does not exist, several if they are concurrent.
+/// The values of a key: none if the key does not exist, several if the key has siblings.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(remote = "Self")]
 pub struct Got {
@@ -84,7 +84,7 @@ pub struct Got {
     pub context: Bytes,
     /// The coordinator's trace, if requested.
     pub explain: Option<Box<Explain>>,
-    /// True if no owner has replied: the values are only those written while the owners were down.
+    /// True if only fallbacks have replied, so the reply has only values written while the owners were down.
     #[serde(default)]
     pub from_fallbacks: bool,
 }
@@ -96,7 +96,7 @@ pub struct Put {
     pub bucket: String,
     pub key: Bytes,
     pub value: Bytes,
-    /// Context of the values to replace, from an earlier reply; empty: none.
+    /// The context of the values to replace, from an earlier reply. An empty context replaces no value.
     pub context: Bytes,
     /// Random id, the same for every attempt of this write.
     pub request: RequestId,
@@ -104,7 +104,7 @@ pub struct Put {
     pub attributes: Option<Box<Attributes>>,
     /// Overrides of the bucket's quorum.
     pub options: QuorumOptions,
-    /// The stamp of all attempts; `None` lets each coordinator stamp its attempt, however late that arrives.
+    /// The client's timestamp for this write and its retries. With `None`, the coordinator stamps the write on arrival.
     #[serde(default)]
     pub issued: Option<Issued>,
 }
@@ -113,13 +113,13 @@ pub struct Put {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(remote = "Self")]
 pub struct PutDone {
-    /// Covers the replaced values and the new one.
+    /// A context that covers the replaced values and the new value.
     pub context: Bytes,
     /// The coordinator's trace, if requested.
     pub explain: Option<Box<Explain>>,
 }
 
-/// Removes exactly the values that a context covers; under last-writer-wins, nothing newer than these.
+/// Deletes exactly the values that a context covers. Under last-writer-wins, values newer than the context survive.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(remote = "Self")]
 pub struct Delete {
@@ -131,7 +131,7 @@ pub struct Delete {
     pub request: RequestId,
     /// Overrides of the bucket's quorum.
     pub options: QuorumOptions,
-    /// The stamp of all attempts; `None` lets each coordinator stamp its attempt, however late that arrives.
+    /// The client's timestamp for this delete and its retries. With `None`, the coordinator stamps it on arrival.
     #[serde(default)]
     pub issued: Option<Issued>,
 }
@@ -140,7 +140,7 @@ pub struct Delete {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(remote = "Self")]
 pub struct Deleted {
-    /// Covers the deleted values.
+    /// A context that covers the deleted values.
     pub context: Bytes,
     /// The coordinator's trace, if requested.
     pub explain: Option<Box<Explain>>,

@@ -8,11 +8,11 @@ use crate::message::hello::Hello;
 use crate::message::{Kind, Message};
 
 impl RequestError {
-    /// Whether a client's request of this kind can end with the error. Few errors end a batch as a
-    /// whole; its items end like single requests, or with `AnswerTooLarge`.
+    /// Whether a client's request of this kind can end with this error. Few errors fail a whole batch. An item of a
+    /// batch can fail with the errors of a single request, or with `AnswerTooLarge`.
     pub fn can_end(&self, kind: Kind) -> bool {
         match self {
-            // Nodes of another version know other kinds and bodies.
+            // A node of another version may not know the request's kind, or may not decode its body.
             Self::UnknownKind { .. } | Self::Malformed { .. } | Self::Other { .. } => true,
             Self::HelloExpected | Self::WrongCluster { .. } | Self::UnsupportedVersion { .. } => {
                 kind == Hello::KIND

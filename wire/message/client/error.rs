@@ -1,4 +1,4 @@
-//! Errors of requests: data with their numbers, never text to be parsed.
+//! Errors of requests. Each error carries its details in typed fields, so callers never parse text.
 
 use std::time::Duration;
 
@@ -37,7 +37,7 @@ pub enum RequestError {
     /// A frame that violates the protocol; the connection is closed after this error.
     #[error("connection closed: {cause}")]
     BadFrame {
-        /// The violation, with its numbers.
+        /// A description of the violation, with the relevant numbers.
         cause: String,
     },
     /// The first frame was not `Hello`, or a second `Hello` arrived.
@@ -77,11 +77,11 @@ pub enum RequestError {
     /// The reply would not fit a frame: the batch requests too much.
     #[error("a reply of {len} bytes is over the limit of {limit}: request fewer items at once")]
     AnswerTooLarge {
-        /// Length of the reply with this item.
+        /// The length that the reply would have with this item.
         len: u64,
         limit: u64,
     },
-    /// The request needs a call to another node that is over the limit of a message between nodes.
+    /// The request needs a call to another node, and the call exceeds the size limit of messages between nodes.
     #[error("a call of {len} bytes to another node is over the limit of {limit}")]
     CallTooLarge { len: u64, limit: u64 },
     /// A consistency level over the number of the key's owners.
@@ -102,7 +102,7 @@ pub enum RequestError {
     /// A delete, or a put to an existing key of a bucket that refuses conflicts, came without a context.
     #[error("a context is required: read the key first")]
     ContextRequired,
-    /// A put would take the record over its limits. The error carries the siblings to resolve.
+    /// A put would exceed the record's limit of siblings or bytes. The error carries the siblings to resolve.
     #[error(
         "the record would have {siblings} siblings (limit {siblings_max}) and {bytes} bytes (limit {bytes_max}): resolve its siblings"
     )]
@@ -115,10 +115,10 @@ pub enum RequestError {
         bytes_max: u64,
         /// The existing siblings, or as many of them as fit a reply.
         values: Vec<Sibling>,
-        /// Covers these siblings: a put with it replaces them.
+        /// A context that covers the returned siblings: a put with this context replaces them.
         context: Bytes,
     },
-    /// A merge has made a record that does not fit a reply. The error carries some siblings to resolve.
+    /// Merged replicas have produced a record too large for one reply. The error carries some siblings to resolve.
     #[error(
         "{siblings} siblings of {bytes} bytes are over the reply limit of {bytes_max}: resolve the {} in this reply first",
         .values.len()
@@ -130,16 +130,16 @@ pub enum RequestError {
         bytes_max: u64,
         /// The siblings that fit.
         values: Vec<Sibling>,
-        /// Covers these siblings and no others.
+        /// A context that covers only the returned siblings.
         context: Bytes,
     },
-    /// Too many requests are in flight; this one was not started.
+    /// Too many requests are in flight; this request was not started.
     #[error("overloaded: try again in {retry_after_ms} ms")]
     Overloaded {
         /// Time to wait before a retry.
         retry_after_ms: u32,
     },
-    /// All connections are in use: a new one was refused, or an idle one was closed for another.
+    /// The node is at its connection limit, and has refused a new connection or closed an idle connection.
     #[error("all {limit} client connections of the node are in use: try another node")]
     TooManyConnections { limit: u64 },
     /// The disk is full on the coordinator, or on so many owners that the put can't get its quorum.
@@ -149,15 +149,15 @@ pub enum RequestError {
     DiskFull {
         /// A node whose disk is full.
         node: NodeId,
-        /// Its free space. For a node other than the coordinator, as of the last watermark that it passed.
+        /// The node's free bytes. For a remote node, the value dates from the last time its disk crossed a watermark.
         free_bytes: u64,
         reserve_bytes: u64,
     },
-    /// The clock is too far off for this node to stamp last-writer-wins versions, or to forward a write.
+    /// The node's clock offset is too large for the node to stamp last-writer-wins versions, or to forward a write.
     #[error("this node's clock is {offset_ms} ms off, over the limit of {limit_ms}")]
     ClockOff { offset_ms: u64, limit_ms: u64 },
-    /// The stamp of a write is too far from the cluster time: the attempt was delayed, or the client's estimate is
-    /// wrong. A client that still waits stamps the write again.
+    /// The stamp of a write is too far from the cluster time: the write was delayed, or the client's estimate of that
+    /// time is wrong. A client that is still waiting resends the write with a new stamp.
     #[error("the write is stamped {offset_ms} ms from the time of the cluster: stamp it again")]
     WrongStamp {
         /// The stamp minus the cluster time.
@@ -165,18 +165,18 @@ pub enum RequestError {
         /// The cluster time, in milliseconds since 1970.
         time_ms: u64,
     },
-    /// The node does not serve yet, or no longer.
+    /// The node is not serving requests yet, or has stopped serving them.
     #[error("{node} is not serving: {cause}")]
     NotServing { node: NodeId, cause: String },
-    /// Another live process has the node's id, and replies at the address of the member.
+    /// Another live process has the same node id, and replies at that member's address.
     #[error(
         "{node} is running twice: {serving} is accepted, {refused} is refused; stop one of them, and give a new node its own id"
     )]
     DuplicateNode {
         node: NodeId,
-        /// Address for nodes of the accepted process.
+        /// The bridge address of the accepted process.
         serving: String,
-        /// Address for nodes that the refused process gives.
+        /// The bridge address that the refused process announces.
         refused: String,
     },
     /// An operator has force-removed the sender from the cluster.
@@ -187,31 +187,31 @@ pub enum RequestError {
         node: NodeId,
         /// The member that refuses the sender.
         by: NodeId,
-        /// The ids of that member's lineage. A sender whose own lineage has forked separately keeps running.
+        /// The lineage ids of the refusing member. The sender keeps running if its own lineage has forked separately.
         lineage: Vec<u64>,
     },
     /// A node has another value of a setting that must be the same on every node.
     #[error("the peer has {0}: this setting must be the same on every node")]
     SettingDiffers(#[from] SettingConflict),
-    /// The replica could not take part; it stored nothing.
+    /// The replica could not take part in the write, and stored nothing.
     #[error("{node} did not store the record")]
     NotStored { node: NodeId },
-    /// Too few owners are up; nothing was sent to any.
+    /// Too few owners are up, so the request was not sent to any owner.
     #[error("quorum unreachable: {required} required, and {up} of {owners} owners are up")]
     OwnersDown {
         /// Owners needed.
         required: u8,
         /// Owners that are up, the coordinator included.
         up: u8,
-        /// All owners.
+        /// The number of the key's owners.
         owners: u8,
     },
-    /// Only fallbacks have replied to a read, and none of them has the key. It may exist on the owners.
+    /// Only fallbacks have replied to a read, and no fallback has the key. The key may exist on the owners.
     #[error(
         "none of the key's {owners} owners has replied, and no fallback has the key: it may exist"
     )]
     NoOwnerReplied {
-        /// All owners.
+        /// The number of the key's owners.
         owners: u8,
     },
     /// Too few of the requested owners can reply.
@@ -226,27 +226,27 @@ pub enum RequestError {
         /// Owners that failed.
         failed: u8,
     },
-    /// A last-writer-wins write has lost to a stored stamp, which may be that of an earlier write.
+    /// A last-writer-wins write has lost to a stored value with a later stamp. That value may be from an earlier write.
     #[error(
         "a stored value has a later stamp: send the write again with the context of this error"
     )]
     Outranked {
-        /// The context with which the write wins over every version that its quorum had.
+        /// A context for resending the write, so that the write wins over every version that its quorum had.
         context: Bytes,
         /// The cluster time, in milliseconds since 1970; zero if the node does not know it.
         time_ms: u64,
     },
-    /// The deadline passed first.
+    /// The deadline passed before enough replicas had replied.
     #[error("timed out after {waited_ms} ms: {required} required, {acknowledged} acknowledged")]
     TimedOut {
         /// Acknowledgements needed.
         required: u8,
         /// Acknowledgements received.
         acknowledged: u8,
-        /// Time that the request had.
+        /// The timeout of the request, in milliseconds.
         waited_ms: u32,
     },
-    /// No quorum of owners has seen everything that the context covers.
+    /// No quorum of owners has seen all the writes that the request's context covers.
     #[error(
         "the {asked} owners that replied have not seen everything that the context covers: try again"
     )]
@@ -263,16 +263,16 @@ pub enum RequestError {
     /// The bucket policy is invalid.
     #[error("invalid bucket policy: {cause}")]
     BadBucket {
-        /// The reason, with its numbers.
+        /// The reason as text, with the relevant numbers.
         cause: String,
     },
     /// The layout can't change as requested.
     #[error("no change: {cause}")]
     LayoutRefused {
-        /// The reason, with its numbers.
+        /// The reason as text, with the relevant numbers.
         cause: String,
     },
-    /// The shard or handler with the request was restarted.
+    /// The shard or handler that was processing the request has restarted.
     #[error("{node} restarted the shard that held the request")]
     Restarted { node: NodeId },
     /// An extension failed while handling the request, or restarted before its reply.
@@ -309,7 +309,7 @@ impl RequestError {
         }
     }
 
-    /// Size of the values that the error carries: few errors carry any, and those are large.
+    /// The bytes of the values that the error carries. Few errors carry values, but those errors are large.
     pub fn values_len(&self) -> usize {
         let (Self::TooManySiblings { values, .. } | Self::RecordTooLarge { values, .. }) = self
         else {

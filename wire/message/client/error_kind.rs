@@ -6,16 +6,16 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::RequestError;
 
-/// What the caller should do. Only [`OutcomeUnknown`](Self::OutcomeUnknown) leaves open whether a write was applied.
+/// What the caller should do. Only [`OutcomeUnknown`](Self::OutcomeUnknown) means that a write may have been applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ErrorKind {
     /// Send the same request again a little later.
     Retry,
     /// Send the same request to another node.
     RetryElsewhere,
-    /// The write may be stored on some owners: send it again with the same request id, or read the key.
+    /// The write may be stored on some owners: send the write again with the same request id, or read the key.
     OutcomeUnknown,
-    /// The request would fail again: change it.
+    /// The same request would fail again: change the request.
     FixRequest,
     /// Resolve the conflict with existing state, such as siblings.
     Conflict,
@@ -70,11 +70,11 @@ impl RequestError {
         }
     }
 
-    /// Whether the same request may succeed if it is sent again. A write keeps its request id, so that a retry is safe.
+    /// Whether a retry of the same request may succeed. Retrying a write is safe, since the write keeps its request id.
     pub fn is_worth_a_retry(&self) -> bool {
         match self.kind() {
             ErrorKind::Retry | ErrorKind::RetryElsewhere => true,
-            // `WrongStamp` needs a new stamp, and the extension would fail on the same request on any node.
+            // `Outranked` needs a new stamp. After `CallLost`, the request would crash the extension on any node.
             ErrorKind::OutcomeUnknown => {
                 !matches!(self, Self::Outranked { .. } | Self::CallLost { .. })
             }

@@ -9,7 +9,7 @@ use crate::version::Dot;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Explain {
     pub coordinator: NodeId,
-    /// The node that received the request, if it was another.
+    /// The node that forwarded the request to the coordinator, if any.
     pub forwarded_by: Option<NodeId>,
     pub partition: u16,
     pub epoch: u64,
@@ -34,7 +34,7 @@ pub struct ExplainEvent {
 pub enum ExplainStep {
     /// The coordinator sent a request to the replica.
     Asked,
-    /// The coordinator sent a request to the replica because others were slow.
+    /// The coordinator sent a request to the replica because other replicas were slow.
     Hedged,
     /// The replica's record is the same as the coordinator's.
     Same,
@@ -50,7 +50,7 @@ pub enum ExplainStep {
     Stored,
     /// The coordinator gave the write this dot.
     Minted(Dot),
-    /// The write is a retry; its first attempt had this dot.
+    /// The write is a retry, and the original write had this dot.
     AlreadyWritten(Dot),
     /// The replica is a fallback that stands in for this owner.
     StandsInFor(NodeId),

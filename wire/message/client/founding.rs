@@ -9,14 +9,14 @@ use crate::version::SecretDigest;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Founding {}
 
-/// The settings that all nodes share, without the secret.
+/// The settings that all nodes share. The secret itself is not included.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FoundingDescription {
     /// The cluster, in hex.
     pub cluster: String,
     /// The number of partitions.
     pub partitions: u32,
-    /// The founding members, as the node's configuration has them: some may be decommissioned.
+    /// The founding members, as listed in the node's configuration. Some of these nodes may be decommissioned.
     pub members: Vec<MemberDescription>,
     /// The digest of the secret.
     pub secret: SecretDigest,

@@ -4,11 +4,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::node::NodeId;
 
-/// Requests the hints that a node keeps for others.
+/// Requests the hints that a node keeps for other nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hints {}
 
-/// The hints that a node keeps for others.
+/// The hints that a node keeps for other nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HintsDescription {
     pub node: NodeId,
@@ -22,17 +22,17 @@ pub struct HintsDescription {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HintsForOwner {
     pub owner: NodeId,
-    /// Records that it has missed.
+    /// The number of records that the owner has missed.
     pub hints: u64,
-    /// Bytes of these hints; the records are counted elsewhere.
+    /// The bytes of the owner's hints, not including the hinted records.
     pub bytes: u64,
-    /// Milliseconds since the oldest of them was recorded.
+    /// Milliseconds since the owner's oldest hint was recorded.
     pub oldest_ms: Option<u64>,
     /// Records delivered since the start.
     pub delivered: u64,
     /// Records delivered per second, over the last ten seconds.
     pub per_second: u64,
-    /// Milliseconds until all are delivered at this rate; `None` if none is.
+    /// Milliseconds until all hints are delivered at the current rate; `None` while no hints are being delivered.
     pub eta_ms: Option<u64>,
     /// Slices that wait for anti-entropy, since their hints would have exceeded the quota.
     pub dirty_slices: u64,

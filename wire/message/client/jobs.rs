@@ -60,7 +60,7 @@ impl fmt::Display for JobKind {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Jobs {}
 
-/// Changes a kind of job on all nodes, present and future. It needs a majority of the members.
+/// Pauses, resumes or throttles a kind of job on all present and future nodes. Needs a majority of the members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JobsChange {
     pub kind: JobKind,
@@ -69,7 +69,7 @@ pub struct JobsChange {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum JobChange {
-    /// No further step begins.
+    /// Pauses the job: the job begins no further step.
     Pause,
     Resume,
     /// Limits the job to this many bytes per second on each node.
@@ -81,7 +81,7 @@ pub enum JobChange {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JobsDescription {
     pub node: NodeId,
-    /// One entry for each kind.
+    /// One entry for each kind of job.
     pub jobs: Vec<JobDescription>,
 }
 
@@ -91,9 +91,9 @@ pub struct JobDescription {
     pub state: JobState,
     /// Records of the current task that are done.
     pub done: u64,
-    /// All records of the current task, estimated; zero if unknown.
+    /// The estimated number of records in the current task; zero if unknown.
     pub total: u64,
-    /// The mean of the last ten seconds.
+    /// The job's mean throughput over the last ten seconds.
     pub bytes_per_second: u64,
     /// The rate limit in bytes per second.
     pub limit: Option<u64>,
@@ -107,9 +107,9 @@ pub struct JobDescription {
 pub enum JobState {
     Idle,
     Running,
-    /// Slowed by its rate limit, by client requests, or by jobs of higher priority.
+    /// The job is slowed by its rate limit, by client requests, or by jobs of higher priority.
     Throttled,
-    /// Blocked by another node or a timer.
+    /// The job waits for another node or for a timer.
     Waiting,
     Paused,
 }

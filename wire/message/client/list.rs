@@ -10,7 +10,7 @@ use crate::message::extensible::extensible;
 #[serde(remote = "Self")]
 pub struct List {
     pub bucket: String,
-    /// End of the last page; empty: from the start.
+    /// The cursor from the previous page; empty for the first page.
     pub cursor: Bytes,
     /// Maximum number of keys.
     pub limit: u32,
@@ -22,7 +22,7 @@ pub struct List {
 #[serde(remote = "Self")]
 pub struct Listed {
     pub keys: Vec<Bytes>,
-    /// Start of the next page; empty: this was the last.
+    /// The cursor of the next page; empty if this page is the last.
     pub next: Bytes,
     /// Partitions of this page for which fewer than r owners replied.
     pub incomplete: Vec<u16>,

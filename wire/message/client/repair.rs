@@ -10,7 +10,7 @@ use crate::node::NodeId;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Repair {}
 
-/// Starts one exchange with each peer, without the interval between them.
+/// Starts one anti-entropy exchange with each peer, without waiting for the usual interval between exchanges.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RepairNow {}
 
@@ -20,15 +20,15 @@ pub struct RepairDescription {
     pub node: NodeId,
     /// Whether the job `repair` is paused.
     pub is_paused: bool,
-    /// Whether the store is rebuilding. Until that ends, a slice may be missing again when another owner connects.
+    /// Whether the store is rebuilding. During a rebuild, a slice may count as missing again when an owner connects.
     pub is_rebuilding: bool,
-    /// Slices that a rebuilding store is still merging from the other owners: reads of them are refused.
+    /// The number of slices that a rebuilding store still has to copy. The node refuses reads of these slices.
     pub missing_slices: u64,
     /// One entry for each other member.
     pub peers: Vec<PeerRepair>,
     /// One entry for each slice that the node owns.
     pub slices: Vec<SliceProof>,
-    /// The partitions in which the scrub has found damaged files. Their slices have no proof.
+    /// The partitions in which the scrub has found damaged files. Their slices are not reported as complete.
     pub unreadable: Vec<u16>,
 }
 
@@ -36,12 +36,12 @@ pub struct RepairDescription {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SliceProof {
     pub partition: u16,
-    /// The replication factor of its buckets.
+    /// The replication factor of the slice's buckets.
     pub n: u8,
-    /// The number of its owners: fewer than n in a small cluster, more during a rebalance.
+    /// The number of the slice's owners: fewer than n in a small cluster, more during a rebalance.
     pub owners: u8,
-    /// The node has every record that any other owner had this many milliseconds ago. `None` if that was not proven
-    /// since the node's start, or since the last layout change.
+    /// The node has every record of the slice that any other owner had this many milliseconds ago. `None` if
+    /// anti-entropy has not proven the slice complete since the node's start, or since the last layout change.
     pub complete_ms: Option<u64>,
 }
 
@@ -49,8 +49,8 @@ pub struct SliceProof {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PeerRepair {
     pub peer: NodeId,
-    /// Milliseconds since the start of the last complete exchange: the node has every record that the peer had then.
-    /// `None` if there was none since the node's start.
+    /// Milliseconds since the start of the last complete exchange: the node has every record that the peer had at that
+    /// time. `None` if no exchange has completed since the node's start.
     pub complete_ms: Option<u64>,
     /// Records received since the node's start.
     pub received: u64,
@@ -61,7 +61,7 @@ pub struct PeerRepair {
 }
 
 impl RepairDescription {
-    /// Revokes the proofs of unreadable partitions: their trees still count the damaged records.
+    /// Reports the slices of unreadable partitions as unproven: their Merkle trees still count the damaged records.
     #[must_use]
     pub fn with_unreadable(mut self, partitions: &BTreeSet<u16>) -> Self {
         for slice in &mut self.slices {

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::{Delete, Deleted, Get, Got, Put, PutDone};
 use crate::message::{DecodeError, Message, decode, encode};
 
-/// The reply to a request for one key. Its receiver decides on the encoding.
+/// The reply to a request for one key. The receiver of this value decides whether to encode the reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ClientReply {
     Got(Got),

@@ -24,11 +24,11 @@ pub struct StatusDescription {
     pub process_id: u32,
     /// User and system time of the whole process, in microseconds.
     pub cpu_us: u64,
-    /// The file system under the data.
+    /// The file system of the data directory.
     pub file_system: String,
-    /// The size of its store and the free space; `None` for a store without a disk.
+    /// The size of the node's store and the free space; `None` for a store without a disk.
     pub disk: Option<DiskUsage>,
-    /// The offset of its clock; `None` until the first measurement.
+    /// The offset of the node's clock; `None` until the first measurement.
     pub clock: Option<ClockStatus>,
     /// Milliseconds since the start.
     pub uptime_ms: u64,
@@ -47,7 +47,7 @@ pub struct StatusDescription {
 /// The offset of a node's wall clock from the median of all clocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClockStatus {
-    /// The part of the offset that round trips can't explain, in milliseconds.
+    /// The clock offset in milliseconds, after subtracting the uncertainty caused by round-trip times.
     pub offset_ms: u64,
     /// Whether the clock is ahead of the median.
     pub is_ahead: bool,
@@ -59,15 +59,15 @@ pub struct ClockStatus {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShardStatus {
     pub shard: u16,
-    /// Milliseconds since its coordinator reported these stats: a blocked shard reports none.
+    /// Milliseconds since the shard's coordinator reported these stats. A blocked shard stops reporting.
     pub reported_ms: u64,
     /// Requests in flight.
     pub operations: u64,
     /// Records in memory that wait for the committer.
     pub unwritten: u64,
-    /// The origin that mints its dots, in hex.
+    /// The origin under which the shard issues dots, in hex.
     pub origin: String,
-    /// Requests with a reply since the start.
+    /// Requests that the shard has answered since the node's start.
     pub answered: u64,
     /// Requests refused with `Overloaded`.
     pub overloaded: u64,
@@ -75,7 +75,7 @@ pub struct ShardStatus {
     pub corrupt: u64,
     /// Hints recorded since the start: writes that an owner has missed.
     pub hinted: u64,
-    /// Records delivered by hinted handoff since the start; one may stand for many missed writes of its key.
+    /// Records delivered by hinted handoff since the start. One record may cover many missed writes of a key.
     pub handed_off: u64,
 }
 
@@ -83,21 +83,21 @@ pub struct ShardStatus {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PeerStatus {
     pub node: NodeId,
-    /// Its address for nodes.
+    /// The peer's address for nodes.
     pub bridge: String,
-    /// Links to it that are up.
+    /// The number of links to the peer that are up.
     pub links_up: u16,
-    /// All links to it.
+    /// The number of links to the peer, up or down.
     pub links: u16,
-    /// Replica requests in flight to it.
+    /// Replica requests in flight to the peer.
     pub in_flight: u64,
-    /// Its state; the worst that a shard of the replying node sees.
+    /// The peer's state: the worst state that any shard of the replying node sees.
     pub state: PeerState,
     /// The time since the last change of state, in milliseconds.
     pub state_ms: u64,
     /// The reason for the state, in words.
     pub cause: String,
-    /// How often it went down since the replying node started.
+    /// How often the peer went down since the replying node started.
     pub outages: u32,
 }
 
@@ -113,17 +113,17 @@ pub struct ExtensionStatus {
 /// State of an extension.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ExtensionState {
-    /// Running, with the names and values that it reports, by name.
+    /// The extension is running, and reports these names and values, ordered by name.
     Shown(Vec<(String, String)>),
-    /// It did not reply in time.
+    /// The extension did not reply in time.
     Silent,
-    /// It has failed and restarts after a delay.
+    /// The extension has failed and restarts after a delay.
     BackingOff {
         /// The whole delay before the restart.
         delay_ms: u64,
         cause: String,
     },
-    /// It has failed too often and does not restart before the node does.
+    /// The extension has failed too often, and stays stopped until the node restarts.
     Ended { cause: String },
 }
 
@@ -145,11 +145,11 @@ pub struct RingDescription {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberDescription {
     pub node: NodeId,
-    /// Its address for clients.
+    /// The member's address for clients.
     pub client: String,
-    /// Its address for nodes.
+    /// The member's address for nodes.
     pub bridge: String,
-    /// Its zone in the layout, which quorums by zone use; empty if it has none.
+    /// The member's zone in the layout, used for quorums by zone; empty if the member has no zone.
     pub zone: String,
 }
 
@@ -174,6 +174,6 @@ pub struct Located {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RebuildStatus {
     pub missing_slices: u64,
-    /// All slices that the node owns.
+    /// The number of slices that the node owns.
     pub slices: u64,
 }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::node::NodeId;
 use crate::version::Dot;
 
-/// Requests what the tombstone of a key waits for on one node.
+/// Asks one node why tombstone GC has not yet purged the tombstone of a key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tombstone {
     pub bucket: String,
@@ -17,30 +17,30 @@ pub struct Tombstone {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TombstoneDescription {
     pub node: NodeId,
-    /// The conditions still open; empty if the node has no tombstone of the key, or is not an owner.
+    /// The conditions that are not met yet; empty if the node has no tombstone of the key, or is not an owner.
     pub waits_for: Vec<TombstoneWait>,
 }
 
 /// One reason to keep a tombstone.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TombstoneWait {
-    /// The last clock that an owner has reported is below a dot of the record.
+    /// The slice clock that an owner last reported does not cover a dot of the tombstone.
     Clock {
         owner: NodeId,
-        /// The first such dot.
+        /// The first dot that the owner's clock does not cover.
         dot: Dot,
-        /// The owner's counter for the origin of the dot; 0 if it has reported none.
+        /// The owner's counter for the origin of the dot; 0 if the owner has reported none.
         counter: u64,
     },
-    /// The maximum write age has not passed: attempts of writes may be in flight.
+    /// The maximum write age has not passed, so retries of older writes may still be in flight.
     GracePeriod {
-        /// Milliseconds until this wait ends. A tombstone written after the wait began needs the next wait too.
+        /// Milliseconds until the grace period ends. A tombstone written during this period waits for the next too.
         left_ms: u64,
     },
     /// A node holds records of the slice as a fallback.
     Fallback { node: NodeId },
-    /// The next complete anti-entropy exchange with a peer.
+    /// Tombstone GC waits for the next complete anti-entropy exchange with this peer.
     Exchange { peer: NodeId },
-    /// The tombstone is at or below the GC watermark: the scrub purges it when it reaches the key.
+    /// The tombstone is at or below the GC watermark, and is purged when the scrub reaches the key.
     Scrub,
 }

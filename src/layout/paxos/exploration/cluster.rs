@@ -6,13 +6,13 @@ use super::super::{Ballot, Promise, Proposal, ProposalStep, Request, Vote, Voter
 use super::value::lost;
 use crate::node::NodeId;
 
-/// Older than every ballot here.
+/// A ballot older than every ballot in the model.
 const OLDEST: Ballot = Ballot {
     round: 0,
     proposer: NodeId(0),
 };
 
-/// What a node follows that was told of two values.
+/// The marker for a node that has learned two different chosen values.
 const DISAGREED: char = '!';
 
 /// A bug that the search must find.
@@ -24,13 +24,13 @@ pub enum Mistake {
     AnyAcceptedValueIsTaken,
     /// A voter loses its promises in a crash.
     PromisesAreNotSaved,
-    /// A voter promises a ballot to each proposal that has it.
+    /// A voter promises the same ballot to more than one proposal.
     BallotsArePromisedTwice,
-    /// A voter that has lost its disk goes on as if it were new.
+    /// A voter that has lost its disk keeps voting as if it had never voted.
     LostVotesCount,
-    /// A majority decides where all have to.
+    /// A majority decides a round that must be unanimous.
     MajoritiesOfAll,
-    /// A proposer follows what a majority has chosen though all were asked again since.
+    /// A proposer follows a value that a majority has chosen, although a unanimous round has begun since.
     LateMajoritiesCount,
     /// A proposer begins a lineage though it has voted again since.
     LateLineagesCount,
@@ -38,7 +38,7 @@ pub enum Mistake {
     LineagesReplaceValues,
 }
 
-/// One state of them all.
+/// One state of the proposers, the voters and the network.
 #[derive(Clone, Debug, Hash)]
 pub struct Cluster {
     proposers: [Proposer; 2],
@@ -51,7 +51,7 @@ pub struct Cluster {
 #[derive(Clone, Debug, Hash)]
 struct Proposer {
     own: char,
-    /// What it proposes when it begins again.
+    /// The value that the proposer proposes when it retries.
     next: char,
     ballot: Ballot,
     retries: u8,
@@ -64,11 +64,11 @@ struct Voter {
     memory: Vote<char>,
     disk: Vote<char>,
     has_lost: bool,
-    /// The value that its node follows: it votes no more.
+    /// The value that the voter's node follows. A node that follows a value no longer votes.
     follows: Option<char>,
 }
 
-/// A request to accept a value. It stays in the network for ever.
+/// A request to accept a value. The request stays in the network for ever.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 struct Accept {
     ballot: Ballot,
@@ -78,7 +78,7 @@ struct Accept {
     is_followed: bool,
 }
 
-/// What can happen next; proposers, voters and requests by their place.
+/// An event that can happen next. Proposers, voters and requests are named by their index.
 #[derive(Clone, Copy, Debug)]
 pub enum Event {
     Prepare { proposer: usize, voter: usize },
@@ -90,13 +90,13 @@ pub enum Event {
 }
 
 impl Cluster {
-    /// The given nodes propose `a` and `b` in round 1. Each may begin again as often as `retries` says, and so many
+    /// The given nodes propose `a` and `b` in round 1. Each node may retry as often as `retries` says, and `losses`
     /// disks may be lost.
     pub fn new(nodes: [u64; 2], retries: [u8; 2], losses: u8) -> Self {
         Self::proposing([['a'; 2], ['b'; 2]], nodes, retries, losses)
     }
 
-    /// The same with other values: the first of each node, and the one with which it begins again.
+    /// The same cluster with other values: for each proposer, its first value and its value for a retry.
     pub fn proposing(
         values: [[char; 2]; 2],
         nodes: [u64; 2],
@@ -141,7 +141,7 @@ impl Cluster {
         proposer.retries > 0 && self.voters[proposer.place()].follows.is_none()
     }
 
-    /// The state after an event, or none if it changes nothing.
+    /// The state after an event; `None` if the event changes nothing.
     pub fn after(&self, event: Event, mistake: Option<Mistake>) -> Option<Self> {
         match event {
             Event::Prepare { proposer, voter } => self.prepared(proposer, voter, mistake),
@@ -214,7 +214,7 @@ impl Cluster {
         }
         let mut next = self.clone();
         next.accepts[request].is_followed = true;
-        // Another value than before is no agreement, and must be seen. So must a lineage that nobody asked for now.
+        // Mark a violation if the node followed another value before, or if it no longer proposes a lineage.
         let is_wanted = lost(value).is_none() || lost(own.own).is_some();
         next.voters[own.place()].follows = match voter.follows {
             None if is_wanted => Some(value),
@@ -223,7 +223,7 @@ impl Cluster {
         Some(next)
     }
 
-    /// A voter loses its disk, and with it the proposals of its node.
+    /// A voter loses its disk, which also ends the proposals of the voter's node.
     fn lost(&self, voter: usize) -> Option<Self> {
         let own = &self.voters[voter];
         let has_voted = own.memory != Vote::default() || own.follows.is_some();
@@ -252,7 +252,7 @@ impl Cluster {
         })
     }
 
-    /// Sends the value once it may be accepted.
+    /// Sends the accept request once the proposer has enough promises.
     fn send(&mut self, proposer: usize) {
         let own = &mut self.proposers[proposer];
         if let ProposalStep::Send(Request::Accept(ballot, value), _) = own.proposal.step() {
@@ -268,8 +268,8 @@ impl Cluster {
         }
     }
 
-    /// All that follow a value follow the same, but for those that it has lost. As long as no disk is lost, no two
-    /// ordinary values are chosen either, and no lineage begins once another value was chosen after it.
+    /// Whether all voters that follow a value follow the same value, except force-removed voters. Unless a disk was
+    /// lost, also checks that at most one ordinary value is chosen, and that no lineage begins after a later choice.
     pub fn is_agreed(&self) -> bool {
         let lost = self.voters.iter().filter_map(|voter| lost(voter.follows?));
         let lost: BTreeSet<usize> = lost.collect();
@@ -328,7 +328,7 @@ impl Proposer {
         }
     }
 
-    /// The place of its node among the voters.
+    /// The index of the proposer's node among the voters.
     fn place(&self) -> usize {
         usize::try_from(self.ballot.proposer.0).unwrap_or(0)
     }
@@ -341,7 +341,7 @@ impl Proposer {
         *self = Self::begin([self.next; 2], self.ballot, self.retries - 1);
     }
 
-    /// Its process has ended: it hears no reply any more.
+    /// Ends the proposer's process, so that the proposer receives no more replies.
     fn end(&mut self) {
         self.is_preparing = false;
         self.proposal = Proposal::begin(self.ballot.proposer, 0, Voters::default(), self.own);
@@ -349,7 +349,7 @@ impl Proposer {
 }
 
 impl Voter {
-    /// Lineages: nobody turns back, and one begins with its proposer, unless this has voted again since.
+    /// A node never leaves a new lineage, and a proposer begins a lineage only if it has promised no newer ballot.
     fn may_follow(&self, proposer: &Proposer, accept: &Accept, mistake: Option<Mistake>) -> bool {
         let is_late = self.memory.is_preempted(accept.ballot);
         let is_late = is_late && mistake != Some(Mistake::LateLineagesCount);

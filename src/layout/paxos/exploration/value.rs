@@ -14,7 +14,7 @@ impl Value for char {
     }
 }
 
-/// The voter that a value leaves out.
+/// The voter that a value force-removes.
 pub fn lost(value: char) -> Option<usize> {
     match value {
         'A' => Some(0),
