@@ -160,6 +160,6 @@ impl LayoutAdmin {
             }
         }
         let cause = "no member replies: commit again once one is up".to_owned();
-        Err(RequestError::LayoutRefused { cause })
+        Err(RequestError::LayoutUndecided { cause })
     }
 }

@@ -14,6 +14,7 @@ use cartwheel::background::{Paused, RemoteLoad};
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::gc::SliceClocks;
 use cartwheel::key::shard_of;
+use cartwheel::layout::View;
 use cartwheel::merkle::TreeNode;
 use cartwheel::message::client::{JobKind, RequestError};
 use cartwheel::message::tree::{TreeChildren, TreeRoots, TreeRootsRead};

@@ -36,7 +36,7 @@ pub enum ProposalError {
 impl From<ProposalError> for RequestError {
     fn from(error: ProposalError) -> Self {
         let cause = error.to_string();
-        Self::LayoutRefused { cause }
+        Self::LayoutUndecided { cause }
     }
 }
 

@@ -2,15 +2,9 @@
 
 use cartwheel::coordination::KeyRequest;
 use cartwheel::limits::BATCH_ITEMS_MAX;
-use cartwheel::message::client::{DeleteBatch, GetBatch, PutBatch, RequestError};
+use cartwheel::message::client::{CountedBatch, DeleteBatch, GetBatch, PutBatch, RequestError};
 use cartwheel::message::frame::Frame;
 use cartwheel::message::{Message, decode};
-
-/// A batch whose items are counted, not decoded.
-#[derive(serde::Deserialize)]
-struct Counted {
-    items: Vec<serde::de::IgnoredAny>,
-}
 
 /// Bodies up to this length are decoded without first counting their items, since such a body holds at most some ten
 /// thousand items.
@@ -22,11 +16,12 @@ fn check_items(frame: &Frame) -> Result<(), RequestError> {
     if frame.body.len() <= COUNTED_FROM {
         return Ok(());
     }
-    match decode(frame.kind, &frame.body) {
-        Ok(Counted { items }) => check_len(items.len()),
-        // The full decoding of the batch will report this error.
-        Err(_) => Ok(()),
-    }
+    let counted = decode(frame.kind, &frame.body);
+    let CountedBatch { items } = counted.map_err(|error| RequestError::Malformed {
+        kind: frame.kind.0,
+        cause: error.cause,
+    })?;
+    check_len(items.len())
 }
 
 fn check_len(items: usize) -> Result<(), RequestError> {

@@ -143,6 +143,12 @@ impl Export {
 async fn placed(place: Place, bucket: &Bucket, key: Bytes) -> Result<Placed, Outcome> {
     let name = output::readable(&key);
     let object = match bucket.get(&key).send().await {
+        Ok(object) if object.from_fallbacks => {
+            return Err(Outcome::Failed(Named::new(
+                name,
+                "no owner of the key has replied",
+            )));
+        }
         Ok(object) if object.is_absent() => return Err(Outcome::Gone),
         Ok(object) => object,
         Err(error) => return Err(Outcome::Failed(Named::new(name, error))),

@@ -8,11 +8,10 @@ use clap::Args;
 use serde::Serialize;
 
 use crate::arguments::Target;
-use crate::connection;
 use crate::failure::Failure;
 use crate::output::{self, Format};
 use crate::request_options::ReadOptions;
-use crate::tokens;
+use crate::{connection, tokens};
 
 /// Read a key: its values and their context (vector clock)
 ///
@@ -38,6 +37,8 @@ struct Report {
     /// The name-value pairs of each value.
     metadata: Vec<Vec<(String, String)>>,
     context: String,
+    /// Whether no owner has replied, so that values may be missing.
+    from_fallbacks: bool,
 }
 
 impl Get {
@@ -70,6 +71,7 @@ fn report(object: &Object) -> Report {
         Some(content_type).filter(|content_type| !content_type.is_empty())
     };
     Report {
+        from_fallbacks: object.from_fallbacks,
         content_types: values.clone().map(content_type).collect(),
         metadata: values
             .clone()

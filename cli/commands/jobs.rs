@@ -84,8 +84,7 @@ impl Jobs {
         });
         connection::block_on(async {
             if let Some((kind, change)) = change {
-                let changed = target.connect().await?.change_jobs(kind, change).await;
-                changed.map_err(Failure::Write)?;
+                target.connect().await?.change_jobs(kind, change).await?;
             }
             let mut members =
                 members::ask_each(target, async |client: Client| client.jobs().await).await?;

@@ -54,7 +54,14 @@ impl Writer {
         if self.blind {
             return Ok(Held::Other(Context::default()));
         }
-        let object = self.bucket.get(&item.key).send().await?;
+        // A put can follow while all owners are down, unless it is only for a missing key.
+        let get = self.bucket.get(&item.key);
+        let get = if self.only_missing {
+            get
+        } else {
+            get.notfound_ok()
+        };
+        let object = get.send().await?;
         if self.only_missing && !object.is_absent() {
             return Ok(Held::Kept);
         }

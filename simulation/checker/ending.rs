@@ -74,7 +74,7 @@ fn check_key(
     });
     let lost = acknowledged().filter_map(|write| Some((write, write.value.as_ref()?)));
     let lost = lost.filter(|(write, value)| {
-        let may_be = !write.synced && promise.is_purged(Knowledge::Value, value);
+        let may_be = !write.synced && promise.is_forgotten(Knowledge::Value, value);
         !last.contains(*value) && !replaced.contains(value) && !may_be
     });
     let lost = lost.map(|(_, value)| value);
@@ -87,7 +87,7 @@ fn check_key(
     let back = last.iter();
     let back = back.filter(|value| {
         let may_be =
-            !surely_gone.contains(value) && promise.is_purged(Knowledge::Replacement, value);
+            !surely_gone.contains(value) && promise.is_forgotten(Knowledge::Replacement, value);
         let is_new = twice.contains(value) && promise.is_id_dropped(value);
         gone.contains(value) && !may_be && !is_new
     });

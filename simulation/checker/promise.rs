@@ -106,7 +106,7 @@ impl<'a> Promise<'a> {
     }
 
     /// Whether it may be gone for good.
-    pub(super) fn is_purged(&self, what: Knowledge, value: &str) -> bool {
+    pub(super) fn is_forgotten(&self, what: Knowledge, value: &str) -> bool {
         let open = |one: &&&Forgotten| one.until.is_none();
         self.owners(what, value, open) >= self.w()
     }

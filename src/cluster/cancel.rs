@@ -93,7 +93,10 @@ const WAY_ON: &str = "`cluster join` the nodes that should own the data, `cluste
 impl From<CancelError> for RequestError {
     fn from(error: CancelError) -> Self {
         let cause = error.to_string();
-        Self::LayoutRefused { cause }
+        match error {
+            CancelError::TooFew { .. } => Self::LayoutUndecided { cause },
+            _ => Self::LayoutRefused { cause },
+        }
     }
 }
 

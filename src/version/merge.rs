@@ -190,6 +190,7 @@ impl Version {
             // Both attempts have the same value, unless a client has reused a request id for another value. Even in
             // that case, every replica picks the same value here.
             self.value = other.value.clone();
+            self.extras = other.extras;
         }
         self.dot = dots.pop().unwrap_or(self.dot);
         self.aliases = dots;

@@ -10,12 +10,12 @@ use crate::examples::{self, Example, Part};
 
 fn encoded(value: &Value) -> Bytes {
     let mut body = Vec::new();
-    rmpv::encode::write_value(&mut body, value).unwrap();
+    rmpv::encode::write_value(&mut body, value).expect("memory takes it");
     body.into()
 }
 
 fn value_of(example: &Example) -> Value {
-    rmpv::decode::read_value(&mut &example.bytes[..]).unwrap()
+    rmpv::decode::read_value(&mut &example.bytes[..]).expect("MessagePack")
 }
 
 #[test]

@@ -188,7 +188,7 @@ fn missed(owner: NodeId, target: Target) -> Missed {
 
 /// The owners that a former owner sends the record of a key, if the current ones have processed so many writes of
 /// its origin.
-fn drained_epoch(counter: u64, epoch: u64) -> usize {
+fn puts_of_a_drain(counter: u64, epoch: u64) -> usize {
     let (ring, own) = (ring(5, ConflictRule::Siblings), record(1));
     let (former, mut effects) = (outsider(&ring), Vec::new());
     let mut machine = coordinator(former, &ring);
@@ -234,9 +234,9 @@ fn drained_epoch(counter: u64, epoch: u64) -> usize {
 #[test]
 fn a_former_owner_sends_only_what_a_current_one_may_lack() {
     let epoch = ring(5, ConflictRule::Siblings).layout().view().epoch;
-    assert_eq!(drained_epoch(1, epoch), 0, "all have processed the write");
-    assert_eq!(drained_epoch(0, epoch), 3, "one has not");
-    assert_eq!(drained_epoch(1, epoch + 1), 3, "others may be owners");
+    assert_eq!(puts_of_a_drain(1, epoch), 0, "all have processed the write");
+    assert_eq!(puts_of_a_drain(0, epoch), 3, "one has not");
+    assert_eq!(puts_of_a_drain(1, epoch + 1), 3, "others may be owners");
 }
 
 /// The record went when every owner had it, and the hint came later.

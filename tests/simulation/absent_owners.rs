@@ -10,7 +10,7 @@ async fn read_and_write(cluster: Cluster) -> ClientResult {
     // The one partition belongs to nodes 1 to 3.
     assert!(!carts.get("cart").await?.from_fallbacks);
     cluster.until(secs(8)).await;
-    let error = carts.get("cart").await.unwrap_err();
+    let error = carts.get("cart").await.expect_err("no owner is up");
     assert_eq!(
         error.refusal(),
         Some(&RequestError::NoOwnerReplied { owners: 3 })

@@ -2,15 +2,12 @@
 
 use std::num::NonZeroU64;
 
+use cartwheel::layout::Phase;
+use cartwheel_client::{Client, JobChange, JobDescription, JobKind, JobState};
+use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, secs};
+
 use crate::cases::slow_exchanges::{self, FILES, fill, join};
 use crate::seeds::seeds;
-use cartwheel::layout::Phase;
-use cartwheel::membership::MemberState;
-use cartwheel::message::client::MemberChange;
-use cartwheel_client::{
-    BucketPolicy, Client, JobChange, JobDescription, JobKind, JobState, NodeId, PutItem,
-};
-use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, secs};
 
 const LIMIT: u64 = 40_000;
 
@@ -40,7 +37,7 @@ async fn operate(cluster: Cluster) -> ClientResult {
     );
     assert_ne!(job(new, JobKind::Repair).await?.state, JobState::Paused);
 
-    let limit = JobChange::Throttle(NonZeroU64::new(LIMIT).unwrap());
+    let limit = JobChange::Throttle(NonZeroU64::new(LIMIT).expect("not zero"));
     old.change_jobs(JobKind::Rebalance, limit).await?;
     old.change_jobs(JobKind::Rebalance, JobChange::Resume)
         .await?;

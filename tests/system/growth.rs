@@ -107,10 +107,10 @@ impl Growing {
         let copied = measure(load, finish(cluster, epoch)).await?;
         // Former owners hand on their records after the change has settled, so the time after it counts, too.
         let drained = measure(load, settle(cluster, epoch)).await?;
-        let drained_epoch = steady(load, "settled").await?;
+        let stable = steady(load, "settled").await?;
         let after = steady(load, "steady").await?;
         let moved = begun.beyond(before) + copied.beyond(&held);
-        let moved = moved + drained.beyond(&after) + drained_epoch.beyond(&after);
+        let moved = moved + drained.beyond(&after) + stable.beyond(&after);
         let least = self.least_bytes(&ring).await?;
         let seconds = begun.seconds + copied.seconds + drained.seconds;
         let during = begun.figures.join(copied.figures)?.join(drained.figures)?;

@@ -142,6 +142,12 @@ fn of_the_cluster() -> Vec<(&'static str, RequestError)> {
         ("BucketExists", RequestError::BucketExists { name: name() }),
         ("BadBucket", RequestError::BadBucket { cause }),
         (
+            "LayoutUndecided",
+            RequestError::LayoutUndecided {
+                cause: "1 of 3 members have voted".to_owned(),
+            },
+        ),
+        (
             "LayoutRefused",
             RequestError::LayoutRefused {
                 cause: "2 active members are too few for n = 3".to_owned(),

@@ -56,13 +56,13 @@ pub fn of_each_class(seed: u64) -> Simulation {
         .nodes(5)
         .client("alice", |cluster| async move {
             let bucket = films(&cluster).await?;
-            let mut drained_epoch = Vec::new();
+            let mut forwarded = Vec::new();
             for at in 0..FILMS {
-                drained_epoch.push(key_of(&bucket, 2, &format!("film-{at}")).await?);
+                forwarded.push(key_of(&bucket, 2, &format!("film-{at}")).await?);
             }
             let own = key_of(&bucket, 1, "own").await?;
             cluster.until(secs(3)).await;
-            let puts = (0..).zip(drained_epoch);
+            let puts = (0..).zip(forwarded);
             let puts = puts.map(|(at, key)| put_a_film(&cluster, key, at));
             let own = async {
                 cluster.until(millis(3_500)).await;

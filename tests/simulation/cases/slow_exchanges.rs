@@ -42,7 +42,7 @@ async fn cancel_and_commit_again(cluster: Cluster) -> ClientResult {
     let client = cluster.client_of([1], 0).await;
     let client = client.unrecorded();
     fill(client).await?;
-    let limit = JobChange::Throttle(NonZeroU64::new(10_000).unwrap());
+    let limit = JobChange::Throttle(NonZeroU64::new(10_000).expect("not zero"));
     client.change_jobs(JobKind::Rebalance, limit).await?;
     client
         .change_jobs(JobKind::Repair, JobChange::Pause)

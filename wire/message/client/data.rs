@@ -187,3 +187,16 @@ extensible!(
     PutBatch,
     DeleteBatch
 );
+
+/// A batch of any kind whose items are counted, and not decoded.
+#[derive(Debug, Deserialize)]
+#[serde(remote = "Self")]
+pub struct CountedBatch {
+    pub items: Vec<serde::de::IgnoredAny>,
+}
+
+impl<'de> Deserialize<'de> for CountedBatch {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Self::deserialize(crate::message::extensible::Skipping(deserializer))
+    }
+}

@@ -43,27 +43,15 @@ impl RequestError {
             | Self::NotStored { .. } => writes(kind),
             Self::NotServing { .. } => writes(kind) || kind == Hello::KIND,
             Self::StoreFailed { .. } => {
-                writes(kind)
+                writes(kind) || is_voted_on(kind) || kind == Tombstone::KIND
+            }
+            Self::LayoutUndecided { .. } => is_voted_on(kind),
+            Self::LayoutRefused { .. } => {
+                is_voted_on(kind)
                     || matches!(
                         kind,
-                        BucketCreate::KIND
-                            | JobsChange::KIND
-                            | LayoutCommit::KIND
-                            | LayoutCancel::KIND
-                            | Tombstone::KIND
+                        MemberChange::KIND | LayoutPlan::KIND | LayoutStage::KIND
                     )
-            }
-            Self::LayoutRefused { .. } => {
-                matches!(
-                    kind,
-                    BucketCreate::KIND
-                        | JobsChange::KIND
-                        | MemberChange::KIND
-                        | LayoutPlan::KIND
-                        | LayoutCommit::KIND
-                        | LayoutStage::KIND
-                        | LayoutCancel::KIND
-                )
             }
             Self::ValueTooLarge { .. }
             | Self::AttributesTooLarge { .. }
@@ -97,4 +85,11 @@ fn names_a_key(kind: Kind) -> bool {
 
 fn is_of_batches(kind: Kind) -> bool {
     matches!(kind, GetBatch::KIND | PutBatch::KIND | DeleteBatch::KIND)
+}
+
+fn is_voted_on(kind: Kind) -> bool {
+    matches!(
+        kind,
+        BucketCreate::KIND | JobsChange::KIND | LayoutCommit::KIND | LayoutCancel::KIND
+    )
 }

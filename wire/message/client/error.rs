@@ -272,6 +272,9 @@ pub enum RequestError {
         /// The reason as text, with the relevant numbers.
         cause: String,
     },
+    /// Some members may have voted for a change of the layout or the metadata, so the change may still take effect.
+    #[error("the change is undecided: {cause}")]
+    LayoutUndecided { cause: String },
     /// The shard or handler that was processing the request has restarted.
     #[error("{node} restarted the shard that held the request")]
     Restarted { node: NodeId },

@@ -39,6 +39,7 @@ impl RequestError {
             | Self::TimedOut { .. }
             | Self::StoreFailed { .. }
             | Self::Restarted { .. }
+            | Self::LayoutUndecided { .. }
             | Self::CallLost { .. } => ErrorKind::OutcomeUnknown,
             Self::UnknownKind { .. }
             | Self::Malformed { .. }
@@ -75,9 +76,10 @@ impl RequestError {
         match self.kind() {
             ErrorKind::Retry | ErrorKind::RetryElsewhere => true,
             // `Outranked` needs a new stamp. After `CallLost`, the request would crash the extension on any node.
-            ErrorKind::OutcomeUnknown => {
-                !matches!(self, Self::Outranked { .. } | Self::CallLost { .. })
-            }
+            ErrorKind::OutcomeUnknown => !matches!(
+                self,
+                Self::Outranked { .. } | Self::CallLost { .. } | Self::LayoutUndecided { .. }
+            ),
             ErrorKind::FixRequest | ErrorKind::Conflict | ErrorKind::NotAllowed => false,
         }
     }

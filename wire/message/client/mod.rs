@@ -24,8 +24,8 @@ pub use cluster::{
 };
 pub use counters::{Counters, CountersDescription};
 pub use data::{
-    Delete, DeleteBatch, Deleted, Get, GetBatch, Got, Outcomes, Put, PutBatch, PutDone,
-    QuorumOptions, Sibling,
+    CountedBatch, Delete, DeleteBatch, Deleted, Get, GetBatch, Got, Outcomes, Put, PutBatch,
+    PutDone, QuorumOptions, Sibling,
 };
 pub use error::RequestError;
 pub use error_kind::ErrorKind;
