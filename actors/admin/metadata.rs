@@ -60,7 +60,12 @@ impl MetadataAdmin {
         wait: Duration,
     ) -> Result<JobsDescription, RequestError> {
         // Fetch the newest layout first: an outdated layout could make the change look already applied.
-        self.source.ask_all().await?;
+        self.source.ask_all().await.map_err(|error| match error {
+RequestError::OwnersDown { required, up, owners } => RequestError::LayoutRefused {
+cause: format!("job settings need a majority of {required} members, and {up} of {owners} are up: start more members"),
+},
+error => error,
+})?;
         self.revise(wait, |ring| Ok(ring.with_jobs(change))).await?;
         let jobs = self.layouts.peers.call(self.layouts.node, Jobs {}).await;
         jobs.map_err(CallError::into_refusal)

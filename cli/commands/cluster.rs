@@ -17,6 +17,7 @@ use plan::plan_as_text;
 use progress::progress;
 
 use self::history::history_as_text;
+use super::jobs::note_slowed_rebalance;
 use crate::arguments::Target;
 use crate::failure::Failure;
 use crate::output::{self, Format};
@@ -215,7 +216,9 @@ impl Cluster {
                     } else {
                         client.plan_layout().await?
                     };
-                    Ok(output::show(format, &plan, plan_as_text)?)
+                    output::show(format, &plan, plan_as_text)?;
+                    note_slowed_rebalance(&client).await;
+                    Ok(())
                 }
                 Action::Commit(commit) => commit.run(&client, format).await,
                 Action::Cancel => show(client.cancel_layout().await?).await,
@@ -234,6 +237,7 @@ impl Commit {
             client.commit_layout().await?
         };
         output::show(format, &plan, plan_as_text)?;
+        note_slowed_rebalance(client).await;
         if self.wait {
             settled(client, plan.epoch).await?;
         }

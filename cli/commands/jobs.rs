@@ -69,7 +69,9 @@ fn rate(word: &str) -> Result<JobChange, String> {
         .strip_suffix("/s")
         .unwrap_or(word)
         .parse::<bytesize::ByteSize>();
-    let bytes = bytes.map_err(|_| "expected bytes per second, such as 20MB, or `off`")?;
+    // The parser saturates.
+    let bytes = bytes.ok().filter(|bytes| bytes.as_u64() < u64::MAX);
+    let bytes = bytes.ok_or("expected bytes per second, such as 20MB, or `off`")?;
     let limit = NonZeroU64::new(bytes.as_u64())
         .ok_or("use `jobs pause` to stop a job, or `off` for no limit")?;
     Ok(JobChange::Throttle(limit))
@@ -94,6 +96,26 @@ impl Jobs {
             }
             Ok(output::show(format, &members, |members| as_text(members))?)
         })
+    }
+}
+
+fn rate_as_text(bytes: u64) -> String {
+    format!("{}/s", bytesize::ByteSize(bytes).display().si())
+}
+
+/// Warns that the rebalance of a plan would wait or take longer than estimated.
+pub async fn note_slowed_rebalance(client: &Client) {
+    let jobs = client.jobs().await.into_iter().flat_map(|node| node.jobs);
+    for job in jobs.filter(|job| job.kind == JobKind::Rebalance) {
+        if job.state == JobState::Paused {
+            output::note(
+                "The rebalance is paused: no data moves until `cartwheel jobs resume rebalance`.",
+            );
+        } else if let Some(limit) = job.limit.map(rate_as_text) {
+            output::note(&format!(
+                "The rebalance is limited to {limit} on each node, which the estimate ignores."
+            ));
+        }
     }
 }
 
@@ -123,16 +145,15 @@ fn cells(node: NodeId, job: &JobDescription) -> [String; HEADINGS.len()] {
     let megabytes = |bytes: u64| format!("{:.2}", bytes as f64 / 1e6);
     let or_dash = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
     let is_active = job.state != JobState::Idle;
-    let percent = (job.done * 100)
-        .checked_div(job.total)
-        .filter(|_| is_active);
+    // The total is an estimate, which a job may exceed.
+    let percent = (is_active && job.done < job.total).then(|| job.done * 100 / job.total);
     [
         node.to_string(),
         job.kind.to_string(),
         format!("{:?}", job.state).to_lowercase(),
         or_dash(percent.map(|percent| format!("{percent}%"))),
         or_dash(is_active.then(|| megabytes(job.bytes_per_second))),
-        or_dash(job.limit.map(megabytes)),
+        or_dash(job.limit.map(rate_as_text)),
         or_dash(
             job.eta_ms
                 .map(|eta| format!("{:#}", HumanDuration(Duration::from_millis(eta)))),
@@ -152,6 +173,7 @@ mod tests {
         assert_eq!(rate("512KiB"), limit(512 * 1024));
         assert_eq!(rate("off"), Ok(JobChange::Unthrottle));
         assert!(rate("0").unwrap_err().contains("jobs pause"));
-        assert!(rate("fast").is_err());
+        assert!(rate("fast").is_err() && rate("99999999999999GB").is_err());
+        assert_eq!(rate_as_text(1000), "1.0 kB/s");
     }
 }

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use cartwheel::layout::{MemberEvent, Phase, View};
 use cartwheel::message::client::ClusterDescription;
 use cartwheel::node::NodeId;
-use cartwheel_client::Client;
+use cartwheel_client::{Client, JobKind};
 
 use crate::connection::patiently;
 use crate::failure::Failure;
@@ -76,6 +76,8 @@ pub fn progress(cluster: &ClusterDescription) -> String {
     let is_stuck = phase <= Phase::Copying && awaited.any(|own| !own.is_up);
     let advice = if is_stuck {
         "; start the nodes that are down, or run `cartwheel cluster cancel`"
+    } else if cluster.paused_jobs.contains(&JobKind::Rebalance) {
+        "; the rebalance is paused: run `cartwheel jobs resume rebalance`"
     } else {
         ""
     };

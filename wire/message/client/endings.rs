@@ -30,9 +30,7 @@ impl RequestError {
             Self::QuorumUnreachable { .. } => {
                 writes(kind) || matches!(kind, Get::KIND | BucketCreate::KIND | JobsChange::KIND)
             }
-            Self::OwnersDown { .. } => {
-                names_a_key(kind) || matches!(kind, List::KIND | JobsChange::KIND)
-            }
+            Self::OwnersDown { .. } => names_a_key(kind) || kind == List::KIND,
             Self::RecordTooLarge { .. }
             | Self::NotCaughtUp { .. }
             | Self::NoOwnerReplied { .. } => kind == Get::KIND,
