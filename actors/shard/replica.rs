@@ -230,7 +230,7 @@ impl ReplicaActor {
     fn flush(&mut self) {
         self.flushing = false;
         self.machine.flush(&mut self.effects);
-        // Publish the origin before the batches: whoever sees a lost record's replacement must see the new origin.
+        // Publish the origin before the batches: a peer that reads a lost record's replacement must see the new origin.
         self.report();
         let mut replies = ReplicaReplies::default();
         let (shard, mut accepted) = (self.parts.shard, Vec::new());

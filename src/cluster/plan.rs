@@ -15,7 +15,7 @@ use crate::ring::Ring;
 pub enum PlanError {
     /// Another layout change is still open, and only one change may be open at a time.
     #[error(
-        "the change to epoch {epoch} is still under way ({phase}): wait until the layout is stable, or run `cluster cancel`"
+        "the change to epoch {epoch} is still in progress ({phase}): wait until the layout is stable, or run `cluster cancel`"
     )]
     Open { epoch: u64, phase: Phase },
     /// The proposed epoch is not the direct successor of this node's epoch, whose members would be the voters.

@@ -33,7 +33,7 @@ impl Voter<'_> {
         let View { epoch, phase } = self.layout.view();
         if next.number != epoch && phase != Phase::Stable {
             return rejected(format!(
-                "the change to epoch {epoch} is still under way ({phase})"
+                "the change to epoch {epoch} is still in progress ({phase})"
             ));
         }
         self.vote_after(next.after, ballot)?.accept(ballot, next)
