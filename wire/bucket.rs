@@ -112,10 +112,15 @@ impl Bucket {
         check_range("siblings_max", self.siblings_max, limits::SIBLINGS_CEILING)
     }
 
+    /// This policy with numbers in place of the consistency levels `quorum` and `all`.
+    #[must_use]
+    pub fn resolved(self) -> Self {
+        let (r, w) = (self.r.resolved(self.n), self.w.resolved(self.n));
+        Self { r, w, ..self }
+    }
+
     fn check_name(&self) -> Result<(), BucketError> {
-        let len = self.name.len();
-        let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
-        if len == 0 || len > limits::BUCKET_NAME_LEN_MAX || !self.name.bytes().all(plain) {
+        if !is_plain_name(&self.name) {
             let name = self.name.clone();
             return Err(BucketError::Name { name });
         }
@@ -153,7 +158,7 @@ impl Bucket {
                 n,
             }),
         };
-        let pick_kind = |name: &str, asked: QuorumKind, own: QuorumKind| match asked {
+        let pick_kind = |name: &str, asked: QuorumKind, own: QuorumKind| match asked.resolved(n) {
             QuorumKind::Count(0) => Ok(own),
             QuorumKind::Count(count) => pick(name, count, 0).map(QuorumKind::Count),
             by_zone => Ok(by_zone),
@@ -177,6 +182,12 @@ impl Bucket {
         let by_zone = self.r.is_by_zone() && self.w.is_by_zone();
         self.strict || by_zone || self.conflict == ConflictRule::Refuse
     }
+}
+
+/// Whether a text is a valid name of a bucket or a user: 1 to 64 letters, digits, '-', '_' or '.'.
+pub fn is_plain_name(name: &str) -> bool {
+    let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
+    (1..=limits::BUCKET_NAME_LEN_MAX).contains(&name.len()) && name.bytes().all(plain)
 }
 
 fn check_range(name: &'static str, value: u32, limit: u32) -> Result<(), BucketError> {

@@ -38,7 +38,9 @@ impl MetadataAdmin {
         });
         let own = self.clone();
         router.route_within(move |change, wait| own.clone().change_jobs(change, wait));
-        router.route_within(move |BucketCreate { bucket }, wait| self.clone().create(bucket, wait));
+        router.route_within(move |BucketCreate { bucket }, wait| {
+            self.clone().create(bucket.resolved(), wait)
+        });
     }
 
     async fn create(

@@ -39,11 +39,11 @@ struct Create {
     /// later
     #[arg(long, value_name = "NUMBER", value_parser = whole_number::between::<u8>(1, i64::from(N_MAX)))]
     n: Option<u8>,
-    /// Read consistency level: replicas that must reply, as a number, `local` or `each` [default: more than half of n]
+    /// Read consistency level: replicas that must reply, as a number, one, quorum, all, local or each [default: quorum]
     #[arg(short, long, value_name = "OWNERS")]
     r: Option<QuorumKind>,
-    /// Write consistency level: replicas that must acknowledge, as a number, `local` or `each` [default: more than half
-    /// of n]
+    /// Write consistency level: replicas that must acknowledge, as a number, one, quorum, all, local or each [default:
+    /// quorum]
     #[arg(short, long, value_name = "OWNERS")]
     w: Option<QuorumKind>,
     /// Number of replies to a read that must come from owners
@@ -132,6 +132,7 @@ impl Create {
             siblings_max: self.siblings_max.unwrap_or(default.siblings_max),
             ..default
         }
+        .resolved()
     }
 }
 

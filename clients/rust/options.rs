@@ -24,7 +24,7 @@ macro_rules! request_options {
 
             #[doc = $kind_doc]
             #[doc = ""]
-            #[doc = "Overrides the bucket's setting for this request: a number, or majorities by zone."]
+            #[doc = "Overrides the bucket's setting for this request: a number, or a name such as `QuorumKind::All`."]
             pub fn $kind(mut self, $kind: impl Into<$crate::QuorumKind>) -> Self {
                 self.options.$kind = $kind.into();
                 self

@@ -78,7 +78,7 @@ impl ReplicaSet {
         let kind = quorum.of_repairs();
         match kind {
             QuorumKind::Count(w) => self.track_puts(kind, w.max(quorum.pw), quorum.pw),
-            QuorumKind::Local | QuorumKind::Each => self.track_puts(kind, 0, 0),
+            _by_zone => self.track_puts(kind, 0, 0),
         }
     }
 

@@ -25,7 +25,7 @@ const CASES: &[(i32, &str, &str)] = &[
     (
         2,
         "get default a -r 0",
-        "it must be local, each, or a whole number from 1 to 15",
+        "it must be one, quorum, all, local, each, or a whole number from 1 to 15",
     ),
     (
         2,

@@ -20,28 +20,53 @@ pub enum QuorumKind {
     Local,
     /// A majority of the owners in every zone that has owners.
     Each,
+    /// A majority of the bucket's n owners. A request resolves it to a number, and so does a new bucket.
+    Quorum,
+    /// All of the bucket's n owners; resolved like [`Quorum`](Self::Quorum).
+    All,
 }
 
 /// A text that is not a consistency level: neither a number, nor `local` or `each`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("it must be local, each, or a whole number from 1 to {N_MAX}")]
+#[error("it must be one, quorum, all, local, each, or a whole number from 1 to {N_MAX}")]
 pub struct NoQuorumKind;
 
 impl QuorumKind {
-    const LOCAL: &'static str = "local";
-    const EACH: &'static str = "each";
+    /// One owner.
+    pub const ONE: Self = Self::Count(1);
+
+    /// Replaces `Quorum` and `All` by their numbers for `n` owners.
+    #[must_use]
+    pub fn resolved(self, n: u8) -> Self {
+        match self {
+            Self::Quorum => Self::Count(majority(n)),
+            Self::All => Self::Count(n),
+            other => other,
+        }
+    }
+
+    fn named(name: &str) -> Option<Self> {
+        match name {
+            "one" => Some(Self::ONE),
+            "quorum" => Some(Self::Quorum),
+            "all" => Some(Self::All),
+            "local" => Some(Self::Local),
+            "each" => Some(Self::Each),
+            _ => None,
+        }
+    }
 
     /// The number of owners that this level requires; zero for `local` and `each`.
     pub fn count(self) -> u8 {
         match self {
             Self::Count(count) => count,
-            Self::Local | Self::Each => 0,
+            _ => 0,
         }
     }
 
     /// Whether this level is `local` or `each`.
     pub fn is_by_zone(self) -> bool {
-        !matches!(self, Self::Count(_))
+        matches!(self, Self::Local | Self::Each)
     }
 
     /// The fewest owners that can satisfy this level, for any distribution of the owners over zones. `Layout::least`
@@ -50,7 +75,8 @@ impl QuorumKind {
         match self {
             Self::Count(count) => count.min(owners),
             Self::Local => 1,
-            Self::Each => majority(owners),
+            Self::Each | Self::Quorum => majority(owners),
+            Self::All => owners,
         }
     }
 
@@ -58,7 +84,8 @@ impl QuorumKind {
     pub fn without_zones(self, owners: u8) -> u8 {
         match self {
             Self::Count(count) => count.min(owners),
-            Self::Local | Self::Each => majority(owners),
+            Self::Local | Self::Each | Self::Quorum => majority(owners),
+            Self::All => owners,
         }
     }
 }
@@ -79,8 +106,10 @@ impl fmt::Display for QuorumKind {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Count(count) => count.fmt(out),
-            Self::Local => out.pad(Self::LOCAL),
-            Self::Each => out.pad(Self::EACH),
+            Self::Local => out.pad("local"),
+            Self::Each => out.pad("each"),
+            Self::Quorum => out.pad("quorum"),
+            Self::All => out.pad("all"),
         }
     }
 }
@@ -89,13 +118,9 @@ impl FromStr for QuorumKind {
     type Err = NoQuorumKind;
 
     fn from_str(text: &str) -> Result<Self, NoQuorumKind> {
-        match text {
-            Self::LOCAL => Ok(Self::Local),
-            Self::EACH => Ok(Self::Each),
-            number => match number.parse() {
-                Ok(count @ 1..=N_MAX) => Ok(Self::Count(count)),
-                _ => Err(NoQuorumKind),
-            },
+        match text.parse() {
+            Ok(count @ 1..=N_MAX) => Ok(Self::Count(count)),
+            _ => Self::named(text).ok_or(NoQuorumKind),
         }
     }
 }
@@ -104,8 +129,7 @@ impl Serialize for QuorumKind {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self {
             Self::Count(count) => serializer.serialize_u8(*count),
-            Self::Local => serializer.serialize_str(Self::LOCAL),
-            Self::Each => serializer.serialize_str(Self::EACH),
+            named => serializer.collect_str(named),
         }
     }
 }
@@ -122,7 +146,7 @@ impl Visitor<'_> for Written {
     type Value = QuorumKind;
 
     fn expecting(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.write_str("a number of owners, \"local\" or \"each\"")
+        out.write_str("a number of owners, or one of the names one, quorum, all, local and each")
     }
 
     fn visit_u64<E: Error>(self, count: u64) -> Result<QuorumKind, E> {
@@ -137,11 +161,7 @@ impl Visitor<'_> for Written {
     }
 
     fn visit_str<E: Error>(self, name: &str) -> Result<QuorumKind, E> {
-        match name {
-            QuorumKind::LOCAL => Ok(QuorumKind::Local),
-            QuorumKind::EACH => Ok(QuorumKind::Each),
-            _ => Err(E::invalid_value(Unexpected::Str(name), &self)),
-        }
+        QuorumKind::named(name).ok_or_else(|| E::invalid_value(Unexpected::Str(name), &self))
     }
 }
 
@@ -159,18 +179,20 @@ mod tests {
             ("15", QuorumKind::Count(15)),
             ("local", QuorumKind::Local),
             ("each", QuorumKind::Each),
+            ("quorum", QuorumKind::Quorum),
+            ("all", QuorumKind::All),
         ] {
             assert_eq!(text.parse(), Ok(kind));
             assert_eq!(kind.to_string(), text);
             assert_eq!(decode(Kind(0), &encode(&kind)), Ok(kind));
         }
-        for text in ["0", "16", "-1", "Local", "quorum", ""] {
+        for text in ["0", "16", "-1", "Local", "most", ""] {
             assert_eq!(text.parse::<QuorumKind>(), Err(NoQuorumKind), "{text}");
         }
         let text = NoQuorumKind.to_string();
         assert_eq!(
             text,
-            "it must be local, each, or a whole number from 1 to 15"
+            "it must be one, quorum, all, local, each, or a whole number from 1 to 15"
         );
     }
 
@@ -178,7 +200,7 @@ mod tests {
     fn a_number_takes_one_byte_as_before() {
         assert_eq!(&encode(&QuorumKind::Count(2))[..], [2]);
         assert_eq!(size_of::<QuorumKind>(), 2);
-        assert!(decode::<QuorumKind>(Kind(0), &encode(&"all")).is_err());
+        assert!(decode::<QuorumKind>(Kind(0), &encode(&"most")).is_err());
         assert!(decode::<QuorumKind>(Kind(0), &encode(&300)).is_err());
     }
 
@@ -188,5 +210,23 @@ mod tests {
         let signed = |count: u8| decode::<QuorumKind>(Kind(0), &Bytes::from(vec![0xd0, count]));
         assert_eq!(signed(2), Ok(QuorumKind::Count(2)));
         assert!(signed(0xff).is_err(), "-1");
+    }
+
+    #[test]
+    fn a_request_resolves_names_by_the_owners_of_its_bucket() {
+        let (r, w) = (QuorumKind::Quorum, QuorumKind::All);
+        let options = crate::message::client::QuorumOptions {
+            r,
+            w,
+            ..Default::default()
+        };
+        let quorum = |owners| {
+            crate::bucket::Bucket::default_bucket(5)
+                .quorum(&options, owners)
+                .unwrap()
+        };
+        assert_eq!((quorum(5).r, quorum(5).w), (3.into(), 5.into()));
+        assert_eq!((quorum(2).r, quorum(2).w), (2.into(), 2.into()));
+        assert_eq!("one".parse(), Ok(QuorumKind::Count(1)));
     }
 }
