@@ -25,6 +25,7 @@
 //! |---|---|
 //! | `node/` | builds the actors in order, then opens the listeners |
 //! | `server/` | incoming connections: accept loop, handshake, sessions of clients and peers |
+//! | `tls/`, `auth/` | certificates and TLS handshakes; logins, their throttle, and permission checks |
 //! | `bridge/` | outgoing connections to peers, calls, and the handlers of calls |
 //! | `shard/` | coordinator and replica, and the dispatch to them |
 //! | `cluster/` | state shared by all nodes: ring and buckets, layout sync, Paxos, gossip, clock offsets |
@@ -41,6 +42,7 @@
 //! panic in that task closes the connection.
 
 mod admin;
+mod auth;
 mod background;
 pub mod bridge;
 mod cluster;
@@ -52,7 +54,10 @@ pub mod runtime;
 mod server;
 mod shard;
 pub mod supervision;
+pub mod tls;
 mod wire;
 
 pub use admin::HostFacts;
+pub use auth::{AuthStats, Caller};
 pub use cluster::Members;
+pub use server::{Gateway, Vitals};

@@ -7,6 +7,13 @@ use cartwheel_client::Error;
 /// Advice on a failed read or admin request.
 pub fn on(error: &Error) -> Option<String> {
     let advice = match error {
+        _ if error.is_tls() => {
+            "Check that the node has TLS, that the files of --tls are this cluster's and have not expired, and that \
+ the node's certificate names the host of --endpoint."
+        }
+        Error::LoginWithoutTls => {
+            "Pass --tls DIR or set CARTWHEEL_TLS; a cluster without TLS has no users."
+        }
         Error::Unreachable { .. } => {
             "Check that a node runs there (`cartwheel dev` starts three), or set --endpoint or CARTWHEEL_ENDPOINTS."
         }
@@ -37,6 +44,15 @@ pub fn on_write(error: &Error) -> Option<String> {
 
 fn on_refusal(refusal: &RequestError) -> Option<String> {
     let advice = match refusal {
+        RequestError::TlsRequired => {
+            "Pass --tls DIR or set CARTWHEEL_TLS: a directory with ca.crt, such as `admin` of `cluster init --tls`."
+        }
+        RequestError::Unauthenticated { .. } => {
+            "Log in with --user NAME, or with a directory for --tls that has client.crt and client.key."
+        }
+        RequestError::Forbidden { .. } => {
+            "An admin can grant the role: `cartwheel user grant NAME ROLE --bucket BUCKET`."
+        }
         RequestError::UnknownBucket { .. } => {
             "List the buckets with `cartwheel bucket list`, or create one with `cartwheel bucket create`."
         }

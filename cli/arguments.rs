@@ -33,10 +33,7 @@ pub struct Arguments {
 impl Arguments {
     /// Parses a command line. Invalid arguments end the process, as `--help` does.
     pub fn from_words(words: impl IntoIterator<Item = OsString>) -> Self {
-        let mut command = Self::command();
-        if env::var_os(ENDPOINTS).is_some_and(|endpoints| endpoints.is_empty()) {
-            command = without_variable(command);
-        }
+        let mut command = without_empty_variables(Self::command());
         let words: Vec<_> = words.into_iter().collect();
         let mut matches = match command.clone().try_get_matches_from(&words) {
             Ok(matches) => matches,
@@ -55,17 +52,14 @@ impl Arguments {
     }
 }
 
-/// Treats an empty endpoints variable as unset: clap would parse the empty text as an address.
-fn without_variable(command: Words) -> Words {
-    let names_cluster = |arg: &clap::Arg| arg.get_env() == Some(OsStr::new(ENDPOINTS));
-    let command = command.mut_args(|arg| {
-        if names_cluster(&arg) {
-            arg.env(None::<&'static str>)
-        } else {
-            arg
-        }
+/// Treats an empty variable as unset: clap would parse the empty text as an address or a path.
+fn without_empty_variables(command: Words) -> Words {
+    let is_empty = |name: &OsStr| env::var_os(name).is_some_and(|value| value.is_empty());
+    let command = command.mut_args(|arg| match arg.get_env().is_some_and(is_empty) {
+        true => arg.env(None::<&'static str>),
+        false => arg,
     });
-    command.mut_subcommands(without_variable)
+    command.mut_subcommands(without_empty_variables)
 }
 
 // This struct has no doc comment, because clap would show that comment instead of the command's own help.
@@ -99,6 +93,8 @@ pub struct Target {
         value_parser = whole_number::between::<u32>(1, 60_000)
     )]
     pub timeout_ms: u32,
+    #[command(flatten)]
+    pub credentials: crate::credentials::Credentials,
 }
 
 #[cfg(test)]

@@ -99,8 +99,17 @@ impl Sources {
     /// Adds a layer from the text of a configuration file. The file need not exist yet.
     pub fn text(&mut self, path: &Path, text: &str) -> Result<(), ConfigurationError> {
         let origin = path.display().to_string();
-        let settings = text.parse::<Table>().map_err(ConfigError::from);
-        let settings = settings.map_err(|cause| refused(&origin, cause))?;
+        let mut settings = text.parse::<Table>().map_err(|cause| {
+            let before = cause
+                .span()
+                .and_then(|span| text.get(..span.start))
+                .unwrap_or_default();
+            refused(
+                &format!("{origin}, line {}", before.matches('\n').count() + 1),
+                cause.into(),
+            )
+        })?;
+        anchor_paths(&mut settings, path);
         self.layers.push(Layer { origin, settings });
         Ok(())
     }
@@ -141,13 +150,13 @@ impl Sources {
         self.layers.iter().any(|layer| has(&layer.settings, key))
     }
 
-    /// A string setting of the section `[node]`, before any validation; `None` if it is empty.
-    pub fn of_node(&self, name: &str) -> Option<String> {
+    /// A string setting, before any validation; `None` if it is empty.
+    pub fn text_of(&self, section: &str, name: &str) -> Option<String> {
         let defaults = DEFAULT_TOML.parse::<Table>().ok();
         let tables = self.layers.iter().rev().map(|layer| &layer.settings);
         let value = tables
             .chain(&defaults)
-            .find_map(|table| table.get("node")?.get(name))?;
+            .find_map(|table| table.get(section)?.get(name))?;
         value
             .as_str()
             .filter(|text| !text.is_empty())
@@ -166,8 +175,27 @@ impl Sources {
         for layer in &self.layers {
             builder = builder.add_source(config::Config::try_from(&layer.settings)?);
         }
+        if let Some(secret) = self
+            .secret_from_file()
+            .map_err(|cause| self.refused(cause))?
+        {
+            builder = builder.set_override("cluster.secret", secret)?;
+        }
         let joined: Table = builder.build()?.try_deserialize()?;
         Config::from_table(joined).map_err(|cause| self.refused(cause))
+    }
+
+    fn secret_from_file(&self) -> Result<Option<String>, ConfigError> {
+        let Some(path) = self.text_of("cluster", "secret_file") else {
+            return Ok(None);
+        };
+        let secret = match self.has("cluster.secret") {
+            true => Err("cluster.secret is set too: remove one of them".to_owned()),
+            false => std::fs::read_to_string(&path).map_err(|cause| cause.to_string()),
+        };
+        let key = "cluster.secret_file".to_owned();
+        let secret = secret.map_err(|cause| ConfigError::File { key, path, cause })?;
+        Ok(Some(secret.trim().to_owned()))
     }
 
     /// Adds to an error the name of the layer that supplied the invalid setting.
@@ -181,6 +209,26 @@ impl Sources {
         match self.layers.iter().rev().find(gave) {
             Some(layer) => layer.origin.clone(),
             None => "the configuration".to_owned(),
+        }
+    }
+}
+
+/// Makes the paths of secrets relative to their configuration file, so that a node's directory can be copied anywhere.
+fn anchor_paths(settings: &mut Table, file: &Path) {
+    let directory = file.parent().unwrap_or(Path::new(""));
+    for (section, name) in [
+        ("cluster", "secret_file"),
+        ("tls", "ca"),
+        ("tls", "certificate"),
+        ("tls", "key"),
+    ] {
+        let value = settings
+            .get_mut(section)
+            .and_then(|section| section.get_mut(name));
+        if let Some(Value::String(path)) = value
+            && !path.is_empty()
+        {
+            *path = directory.join(&*path).display().to_string();
         }
     }
 }

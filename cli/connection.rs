@@ -4,7 +4,7 @@ use std::future::Future;
 use std::io;
 use std::time::Duration;
 
-use cartwheel_client::{Client, ClientBuilder};
+use cartwheel_client::{Client, ClientBuilder, Error};
 use tokio::time::{Instant, sleep};
 
 use crate::arguments::Target;
@@ -31,15 +31,31 @@ impl Target {
 
     /// Connects to these endpoints, with the timeout of this target.
     pub async fn connect_to(&self, endpoints: &[Endpoint]) -> Result<Client, Failure> {
-        Ok(self.builder(endpoints).build().await?)
+        Ok(self.builder(endpoints)?.build().await?)
     }
 
-    pub fn builder(&self, endpoints: &[Endpoint]) -> ClientBuilder {
-        Client::builder()
-            .endpoints(endpoints.iter().map(Endpoint::as_str))
+    pub fn builder(&self, endpoints: &[Endpoint]) -> Result<ClientBuilder, Failure> {
+        let builder = self
+            .credentials
+            .builder()?
+            .endpoints(endpoints.iter().map(Endpoint::as_str));
+        Ok(builder
             .timeout(self.timeout())
             .connect_timeout(self.timeout())
-            .name(NAME)
+            .name(NAME))
+    }
+
+    /// Connects to one member, with another timeout. A command has connected before, so the credentials are loaded.
+    pub async fn connect_member(&self, address: &str, patience: Duration) -> Result<Client, Error> {
+        let builder = self
+            .builder(&[])
+            .map_err(|_| Error::NoEndpoints)?
+            .endpoints([address]);
+        builder
+            .timeout(patience)
+            .connect_timeout(patience)
+            .build()
+            .await
     }
 }
 

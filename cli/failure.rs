@@ -27,6 +27,13 @@ pub enum Failure {
     Shown(FailureKind),
     #[error(transparent)]
     Configuration(#[from] ConfigurationError),
+    #[error(transparent)]
+    TlsFiles(#[from] crate::node::TlsFilesError),
+    /// The directory of `--tls` is unusable.
+    #[error("--tls: {0}")]
+    Tls(#[from] cartwheel_client::TlsError),
+    #[error("can't make the certificate: {0}")]
+    Certificate(#[from] rcgen::Error),
     /// A request that changes nothing failed.
     #[error("{0}")]
     Request(#[from] cartwheel_client::Error),
@@ -119,7 +126,11 @@ impl Failure {
             Self::NotFound { .. } => FailureKind::NotFound,
             Self::Shown(kind) => *kind,
             Self::DuringRebuild { failure, .. } => failure.kind(),
-            Self::Configuration(_) | Self::Usage(_) | Self::Journal(_) => FailureKind::Usage,
+            Self::Configuration(_)
+            | Self::TlsFiles(_)
+            | Self::Tls(_)
+            | Self::Usage(_)
+            | Self::Journal(_) => FailureKind::Usage,
             // Bad settings give the same exit code under `dev` as under `serve`.
             Self::Process(error) if error.is_usage() => FailureKind::Usage,
             Self::Request(error) | Self::Write(error) => kind_of(error),
@@ -173,8 +184,9 @@ impl Failure {
 fn kind_of(error: &cartwheel_client::Error) -> FailureKind {
     use cartwheel_client::Error;
     match error {
+        _ if error.is_tls() => FailureKind::Refused,
         Error::Unreachable { .. } | Error::TimedOut { .. } => FailureKind::Unreachable,
-        Error::NoEndpoints => FailureKind::Usage,
+        Error::NoEndpoints | Error::LoginWithoutTls => FailureKind::Usage,
         _ => match error.refusal() {
             Some(RequestError::TimedOut { .. }) => FailureKind::Unreachable,
             _ => FailureKind::Refused,

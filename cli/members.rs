@@ -73,9 +73,7 @@ pub async fn ask<T>(
 ) -> Vec<Reply<T>> {
     let patience = target.timeout().min(PATIENCE);
     let asked = members.into_iter().map(async |member| {
-        let builder = Client::builder().endpoints([&member.client]);
-        let builder = builder.timeout(patience).connect_timeout(patience);
-        let outcome = match builder.build().await {
+        let outcome = match target.connect_member(&member.client, patience).await {
             Ok(client) => request(client).await,
             Err(error) => Err(error),
         };

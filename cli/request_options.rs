@@ -68,8 +68,8 @@ struct Counted {
 /// Quorum numbers that override the bucket's for one read.
 #[derive(Clone, Debug, Default, Args)]
 struct ReadNumbers {
-    /// Read consistency level: replicas that must reply, as a number, `local` (a majority in the node's zone) or `each`
-    /// (a majority in every zone)
+    /// Read consistency level: replicas that must reply, as a number, one, quorum, all, `local` (a majority in the
+    /// node's zone) or `each` (a majority in every zone)
     #[arg(short, long, value_name = "OWNERS")]
     r: Option<QuorumKind>,
     /// Number of replies to a read that must come from owners
@@ -83,8 +83,8 @@ struct ReadNumbers {
 /// Quorum numbers that override the bucket's for one write.
 #[derive(Clone, Debug, Default, Args)]
 struct WriteNumbers {
-    /// Write consistency level: replicas that must acknowledge, as a number, `local` (a majority in the node's zone) or
-    /// `each` (a majority in every zone)
+    /// Write consistency level: replicas that must acknowledge, as a number, one, quorum, all, `local` (a majority in
+    /// the node's zone) or `each` (a majority in every zone)
     #[arg(short, long, value_name = "OWNERS")]
     w: Option<QuorumKind>,
     /// Number of acknowledgements of a write that must come from owners

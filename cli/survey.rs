@@ -3,16 +3,17 @@
 use std::time::{Duration, Instant};
 
 use cartwheel::bucket::Bucket;
-use cartwheel::health::{Health, Observations};
-use cartwheel::membership::MemberState;
+use cartwheel::health::{Health, Observations, StopVerdict};
 use cartwheel::message::client::{
     ClusterDescription, ClusterMember, MemberDescription, RingDescription, StatusDescription,
 };
+use cartwheel::node::NodeId;
 use cartwheel_client::{Client, Error};
 
 use crate::arguments::Target;
 use crate::failure::Failure;
 use crate::members::{self, Reply};
+use crate::usage_error::UsageError;
 
 /// The cluster as one node describes it, with the reply of each member.
 pub struct Survey {
@@ -49,26 +50,33 @@ impl Survey {
     }
 
     pub fn health(&self) -> Health {
+        self.judge(Health::of)
+    }
+
+    pub fn stop(&self, node: NodeId) -> Result<StopVerdict, UsageError> {
+        match self
+            .cluster
+            .members
+            .iter()
+            .any(|member| member.node == node)
+        {
+            true => Ok(self.judge(|seen| StopVerdict::of(seen, node))),
+            false => Err(UsageError::NoMember { node }),
+        }
+    }
+
+    fn judge<T>(&self, verdict: impl FnOnce(&Observations<'_>) -> T) -> T {
         let statuses = self
             .members
             .iter()
             .filter_map(|own| own.status.as_ref().ok());
         let statuses: Vec<StatusDescription> = statuses.cloned().collect();
-        Health::of(&Observations {
+        verdict(&Observations {
             cluster: &self.cluster,
             ring: &self.ring,
             buckets: &self.buckets,
             statuses: &statuses,
         })
-    }
-}
-
-/// Whether a node is decommissioned or force-removed, and so is not expected to reply.
-pub fn is_gone(member: &ClusterMember) -> bool {
-    match member.state {
-        MemberState::Removed => true,
-        MemberState::Leaving => !member.has_data,
-        MemberState::Joining | MemberState::Active => false,
     }
 }
 
@@ -79,7 +87,7 @@ pub async fn ask(
     ring: &RingDescription,
     window: Option<Duration>,
 ) -> Vec<Surveyed> {
-    let present = cluster.members.iter().filter(|member| !is_gone(member));
+    let present = cluster.members.iter().filter(|member| !member.is_gone());
     let present = present.map(|member| described(member, ring)).collect();
     let request = async |client: Client| sample(&client, window).await;
     let replies = members::ask(target, present, request).await;

@@ -5,6 +5,22 @@ use cartwheel::node::NodeId;
 /// Arguments that contradict each other, the standard streams, or the cluster.
 #[derive(Debug, thiserror::Error)]
 pub enum UsageError {
+    #[error(
+        "{address} is the HTTP port of another node: the ports of nodes on one host must be at least 3 apart"
+    )]
+    PortsOverlap { address: String },
+    #[error("--user needs a password: pass --password-file FILE, or set CARTWHEEL_PASSWORD")]
+    NoPassword,
+    #[error(
+        "no password: type it on a terminal, give it as a line on standard input, or pass --certificate"
+    )]
+    NoNewPassword,
+    #[error("the two passwords differ")]
+    PasswordsDiffer,
+    #[error(
+        "{name:?} is not a user's name: use 1 to 64 letters, digits, '-', '_' or '.', and not the name of a node"
+    )]
+    UserName { name: String },
     #[error("no value: give it as an argument, with --file PATH, or on standard input")]
     NoValue,
     #[error(

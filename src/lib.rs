@@ -4,6 +4,7 @@
 //! are arguments, and every state machine takes inputs and returns effects.
 
 pub mod admission;
+pub mod auth;
 pub mod background;
 pub mod bucket;
 pub mod clock_offset;

@@ -8,13 +8,13 @@
 //! share a sync, while an idle store commits a batch at once. The commit thread calls each shard at most twice per
 //! round.
 
-use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::store::{
-    Batch, CompletionSink, Delivery, Durability, StoreError, Submission, Unfinished,
+    Batch, CommitStats, CompletionSink, Delivery, Durability, StoreError, Submission, Unfinished,
 };
 
 use crate::health::Health;
@@ -72,6 +72,7 @@ pub(crate) struct Committing<J> {
     /// The deadline for syncing the `SyncLater` batches.
     sync_due: Option<Instant>,
     closing: bool,
+    pub(crate) stats: Arc<Mutex<CommitStats>>,
 }
 
 enum Next {
@@ -90,6 +91,7 @@ impl<J: Journal> Committing<J> {
             unsynced: false,
             sync_due: None,
             closing: false,
+            stats: Arc::default(),
         }
     }
 
@@ -173,6 +175,8 @@ impl<J: Journal> Committing<J> {
             return Ok(());
         }
         self.unsynced = true;
+        self.stats()
+            .count_commit(batches.clone().map(Batch::len).sum::<usize>() as u64);
         self.journal.write(batches)
     }
 
@@ -196,6 +200,10 @@ impl<J: Journal> Committing<J> {
         needs_sync
     }
 
+    fn stats(&self) -> MutexGuard<'_, CommitStats> {
+        self.stats.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn late_sync_is_due(&self) -> bool {
         self.sync_due.is_some_and(|due| due <= Instant::now())
     }
@@ -204,7 +212,10 @@ impl<J: Journal> Committing<J> {
         let synced = if !self.unsynced || failpoints::is_planted(PlantedBug::SkipTheSync) {
             Ok(())
         } else {
-            self.journal.sync()
+            let began = Instant::now();
+            let synced = self.journal.sync();
+            self.stats().count_sync(began.elapsed());
+            synced
         };
         match synced {
             Err(error) => self.fail(error),

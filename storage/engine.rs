@@ -11,7 +11,7 @@ use cartwheel::store::{
 use itertools::{Either, Itertools};
 use rocksdb::properties::{
     BACKGROUND_ERRORS, NUM_DELETES_ACTIVE_MEM_TABLE, NUM_DELETES_IMM_MEM_TABLES,
-    NUM_ENTRIES_ACTIVE_MEM_TABLE, NUM_ENTRIES_IMM_MEM_TABLES, NUM_RUNNING_COMPACTIONS,
+    NUM_ENTRIES_ACTIVE_MEM_TABLE, NUM_ENTRIES_IMM_MEM_TABLES, NUM_RUNNING_COMPACTIONS, PropName,
 };
 use rocksdb::{
     ColumnFamily, DB, DBPinnableSlice, Direction, ErrorKind, FlushOptions, IteratorMode, Options,
@@ -187,6 +187,14 @@ impl Engine {
 
     pub(crate) fn path(&self) -> &Path {
         self.db.path()
+    }
+
+    /// A numeric property of each of the node's column families.
+    pub(crate) fn property(&self, name: &PropName) -> impl Iterator<Item = u64> {
+        let handles = Family::OURS
+            .into_iter()
+            .filter_map(|family| self.db.cf_handle(&family.name()));
+        handles.filter_map(move |handle| self.db.property_int_value_cf(handle, name).ok()?)
     }
 
     /// Counts the entries from RocksDB's statistics, without reading a table.

@@ -28,6 +28,7 @@ mod packs;
 mod readers;
 mod reclaim;
 mod rocks_store;
+mod stats;
 mod synced_mark;
 mod tuning;
 

@@ -10,8 +10,8 @@ use bytes::Bytes;
 use cartwheel::fixed_settings::FixedSettings;
 use cartwheel::node::{ClusterId, NodeId, ShardId, StoreId};
 use cartwheel::store::{
-    Committer, CompletionSink, DiskUsage, Family, Identity, Peek, Range, ReplicaStore, Sinks,
-    StoreError, Submission, Ticket,
+    CommitStats, Committer, CompletionSink, DiskUsage, Family, Identity, Peek, Range, ReplicaStore,
+    Sinks, StoreError, StoreStats, Submission, Ticket,
 };
 
 use crate::commit::{COMMIT_QUEUE_MAX, Command, Committing, Queued};
@@ -66,6 +66,7 @@ pub struct RocksStore {
     background: Mutex<Vec<(SyncSender<()>, JoinHandle<()>)>>,
     disk: Arc<DiskWatch>,
     identity: Identity,
+    commit_stats: Arc<Mutex<CommitStats>>,
 }
 
 impl RocksStore {
@@ -142,6 +143,7 @@ impl RocksStore {
         let (commands, taken) = sync_channel(COMMIT_QUEUE_MAX);
         let (requests, asked) = sync_channel(READ_QUEUE_MAX);
         let committing = Committing::new(Arc::clone(&engine), Arc::clone(&health), taken);
+        let commit_stats = Arc::clone(&committing.stats);
         let mut threads = vec![spawn("commit", || committing.run())?];
         let asked = Arc::new(Mutex::new(asked));
         for _ in 0..READERS {
@@ -165,6 +167,7 @@ impl RocksStore {
             commands,
             requests,
             threads: Mutex::new(threads),
+            commit_stats,
             identity,
         })
     }
@@ -225,6 +228,14 @@ impl ReplicaStore for RocksStore {
 
     fn load_range(&self, shard: ShardId, ticket: Ticket, range: Range) {
         self.read(self.sink(shard), Wanted::Range(ticket, range));
+    }
+
+    fn stats(&self) -> StoreStats {
+        let commits = *self
+            .commit_stats
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        crate::stats::of(&self.engine, commits)
     }
 
     fn disk_usage(&self) -> Option<DiskUsage> {

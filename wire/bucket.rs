@@ -10,6 +10,7 @@ use crate::version::ConflictRule;
 
 /// The policy of one bucket. Its n, conflict rule and durability never change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Bucket {
     /// The bucket's id, assigned at creation. Records carry the id.
     pub id: BucketId,
@@ -44,6 +45,7 @@ pub struct Bucket {
 
 /// The durability of a bucket's acknowledged writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum BucketDurability {
     /// W owners have synced the write to disk.

@@ -11,6 +11,7 @@ use crate::node::ShardId;
 
 /// The number that a bucket gets at creation. Records carry this number instead of the bucket's name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(transparent)]
 pub struct BucketId(pub u32);
 

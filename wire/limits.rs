@@ -283,6 +283,18 @@ pub const UNKNOWN_BUCKET_REQUEST_LEN: usize = 1024;
 /// The most buckets of a cluster: every node keeps them all in memory.
 pub const BUCKETS_MAX: usize = 1024;
 
+/// The most users. Every node holds all users, and they travel with each layout.
+pub const USERS_MAX: usize = 256;
+
+/// The most buckets on which one user has a role.
+pub const GRANTS_MAX: usize = 64;
+
+/// The shortest password in bytes (NIST SP 800-63B, section 5.1.1.2).
+pub const PASSWORD_LEN_MIN: usize = 8;
+
+/// The longest password in bytes: a `Hello` and an HTTP header must have room for it.
+pub const PASSWORD_LEN_MAX: usize = 1024;
+
 /// The most bytes of records queued for one observing extension. The extension itself limits the number of records.
 pub const OBSERVED_BYTES_MAX: usize = 32 * 1024 * 1024;
 

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 /// The state of a member. Of two concurrent commands, the command with the later variant wins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum MemberState {
     /// The node has started, and no operator has admitted the node yet.
     Joining,

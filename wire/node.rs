@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 /// The id of a cluster member. The id stays the same when the member's address changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(transparent)]
 pub struct NodeId(pub u64);
 
@@ -18,6 +19,7 @@ impl fmt::Display for NodeId {
 /// Random id of a store, generated when the store is created, so that a copied or wiped directory is never taken for
 /// the original store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(transparent)]
 pub struct StoreId(pub u64);
 

@@ -61,21 +61,25 @@ impl MetadataAdmin {
         change: JobsChange,
         wait: Duration,
     ) -> Result<JobsDescription, RequestError> {
-        // Fetch the newest layout first: an outdated layout could make the change look already applied.
-        self.source.ask_all().await.map_err(|error| match error {
-RequestError::OwnersDown { required, up, owners } => RequestError::LayoutRefused {
-cause: format!("job settings need a majority of {required} members, and {up} of {owners} are up: start more members"),
-},
-error => error,
-})?;
+        self.refresh("job settings").await?;
         self.revise(wait, |ring| Ok(ring.with_jobs(change))).await?;
         let jobs = self.layouts.peers.call(self.layouts.node, Jobs {}).await;
         jobs.map_err(CallError::into_refusal)
     }
 
+    /// Fetches the newest layout: an outdated layout could make a change of `subject` look already applied.
+    pub(super) async fn refresh(&self, subject: &str) -> Result<(), RequestError> {
+        self.source.ask_all().await.map_err(|error| match error {
+        RequestError::OwnersDown { required, up, owners } => RequestError::LayoutRefused {
+            cause: format!("{subject} need a majority of {required} members, and {up} of {owners} are up: start more members"),
+        },
+        error => error,
+    })
+    }
+
     /// Proposes the layouts that `next` returns, until `next` returns `None` and a majority has saved the current
     /// layout. Proposals of other nodes may win in between.
-    async fn revise(
+    pub(super) async fn revise(
         &self,
         wait: Duration,
         next: impl Fn(&Ring) -> Result<Option<Epoch>, RequestError>,

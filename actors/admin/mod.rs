@@ -12,6 +12,7 @@ mod readiness;
 mod removal;
 mod ring;
 mod status;
+mod users;
 
 pub use founding::routes as founding_routes;
 pub use layout::LayoutAdmin;
@@ -19,6 +20,7 @@ pub use list::{ListAdmin, list_page};
 pub use metadata::MetadataAdmin;
 pub use ring::routes as ring_routes;
 pub use status::{HostFacts, StatusAdmin};
+pub use users::UserAdmin;
 
 use actix::MailboxError;
 use cartwheel::message::client::RequestError;

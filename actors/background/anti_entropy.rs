@@ -133,6 +133,18 @@ impl AntiEntropyActor {
         });
         self.schedule
             .ended(peer, began, outcome.map_err(|error| error.to_string()));
+        let mut ages = self
+            .describe()
+            .slices
+            .into_iter()
+            .map(|slice| slice.complete_ms);
+        if let Some(oldest_ms) = ages.try_fold(0, |oldest: u64, age| Some(oldest.max(age?))) {
+            let proven = self.node.now().as_micros().saturating_sub(oldest_ms * 1000);
+            self.node
+                .published
+                .proven
+                .replace(Some(Moment::from_micros(proven)));
+        }
     }
 
     /// Updates the peers from the current layout, and returns the layout's epoch and phase.

@@ -57,6 +57,8 @@ pub struct Published {
     pub scrubbed: Snapshot<Option<ScrubCounters>>,
     /// From the scrub: the partitions that were unreadable in the current or the previous pass.
     pub unreadable: Snapshot<BTreeSet<u16>>,
+    /// The time up to which anti-entropy has proven all slices of this node complete. Written by `AntiEntropyActor`.
+    pub proven: Snapshot<Option<Moment>>,
 }
 
 impl NodeContext {

@@ -15,7 +15,7 @@ use cartwheel::message::hello::{Hello, PROTOCOL_VERSIONS, PeerKind, Welcome};
 use cartwheel::message::replica::{Forward, ReplicaGet, ReplicaPut};
 use cartwheel::message::{DecodeError, Kind, Message, decode, encode_as};
 use cartwheel::node::NodeId;
-use tokio::io::{AsyncWriteExt, ReadHalf};
+use tokio::io::ReadHalf;
 
 use super::call_error::CallError;
 use super::link::{Connected, Link};
@@ -23,7 +23,7 @@ use super::peer_connections::PeerConnections;
 use super::peer_event::{PeerEvent, PeerUp};
 use super::pending_calls::PendingCalls;
 use crate::runtime::{Runtime, StoreRebuild, Stream, post_to};
-use crate::wire::{FrameReader, Outbox, ReadError, request_frame};
+use crate::wire::{FrameReader, Outbox, ReadError, request_frame, send};
 
 /// The longest frame of a link: a chunk with its header, or a batch whose last item exceeds the chunk size.
 pub(super) const LINK_FRAME_LEN_MAX: u32 = (2 * CHUNK_LEN + HEADER_LEN) as u32;
@@ -166,8 +166,11 @@ impl LinkTask {
     }
 
     async fn shake_hands(&self, address: &str) -> Result<(Box<dyn Stream>, Welcome), LinkError> {
-        let network = &self.parts.runtime.network;
-        let mut stream = network.connect(address.to_owned()).await?;
+        let mut stream = self
+            .parts
+            .runtime
+            .connect(address, Some(self.link.peer))
+            .await?;
         let own = &self.link.identity;
         let hello = Hello {
             versions: PROTOCOL_VERSIONS,
@@ -182,11 +185,11 @@ impl LinkTask {
                 state: self.parts.rebuild.state(),
                 remembered: self.parts.rebuild.remembered(self.link.peer),
             },
-            credentials: Vec::new(),
+            login: None,
         };
         let mut bytes = bytes::BytesMut::new();
         request_frame(Hello::KIND, 1, 0, encode_as(Hello::KIND, &hello)).encode(&mut bytes);
-        stream.write_all(&bytes).await?;
+        send(&mut stream, &bytes).await?;
         let mut reader = FrameReader::from_node(&mut stream, LINK_FRAME_LEN_MAX);
         // The peer sends nothing between its `Welcome` and the first request.
         let welcome = self.welcomed(&reader.first_frame().await?)?;
@@ -230,7 +233,7 @@ impl LinkTask {
         post_to(&self.parts.layout_sync, PeerUp(self.link.peer));
         let written = async {
             while let Some(bytes) = outbox.take().await {
-                if let Err(error) = write.write_all(&bytes).await {
+                if let Err(error) = send(&mut write, &bytes).await {
                     return LinkError::Write(error);
                 }
                 outbox.wrote(bytes.len());

@@ -1,6 +1,5 @@
 //! Seeds: a starting node fetches the addresses of all members from a seed node, over the client protocol.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
@@ -11,11 +10,11 @@ use cartwheel::message::frame::Frame;
 use cartwheel::message::hello::{Hello, PROTOCOL_VERSIONS, PeerKind, Welcome};
 use cartwheel::message::{DecodeError, Message, decode, encode_as};
 use cartwheel::node::{ClusterId, NodeId};
-use tokio::io::{AsyncWriteExt, ReadHalf, WriteHalf};
+use tokio::io::{ReadHalf, WriteHalf};
 use tokio::time::{sleep, timeout};
 
-use crate::runtime::{Network, Stream};
-use crate::wire::{FrameReader, ReadError, request_frame};
+use crate::runtime::{Runtime, Stream};
+use crate::wire::{FrameReader, ReadError, request_frame, send};
 
 /// The timeout of a seed's reply.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
@@ -28,7 +27,7 @@ pub struct Seed {
     pub cluster: ClusterId,
     /// The node that joins.
     pub node: NodeId,
-    pub network: Arc<dyn Network>,
+    pub runtime: Runtime,
     /// The delay between attempts.
     pub pause: Duration,
 }
@@ -75,14 +74,14 @@ impl Seed {
     }
 
     async fn ask(&self) -> Result<ClusterDescription, SeedError> {
-        let stream = self.network.connect(self.address.clone()).await?;
+        let stream = self.runtime.connect(&self.address, None).await?;
         let (read, mut write) = tokio::io::split(stream);
         let mut reader = FrameReader::from_node(read, CLIENT_FRAME_LEN_MAX);
         let hello = Hello {
             versions: PROTOCOL_VERSIONS,
             cluster: Some(self.cluster.0.to_be_bytes().to_vec()),
             peer_kind: PeerKind::Client(self.node.to_string()),
-            credentials: Vec::new(),
+            login: None,
         };
         let _: Welcome = exchange(&mut write, &mut reader, &hello).await?;
         exchange(&mut write, &mut reader, &Cluster {}).await
@@ -97,7 +96,7 @@ async fn exchange<M: Message>(
     let remaining = u32::try_from(REPLY_TIMEOUT.as_millis()).unwrap_or(u32::MAX);
     let mut bytes = BytesMut::new();
     request_frame(M::KIND, 1, remaining, encode_as(M::KIND, request)).encode(&mut bytes);
-    write.write_all(&bytes).await?;
+    send(write, &bytes).await?;
     let mut replies = Vec::new();
     reader.frames(&mut replies).await?;
     let Frame { flags, body, .. } = replies.remove(0);

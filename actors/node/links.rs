@@ -41,7 +41,7 @@ impl NodeParts {
             address: address.to_owned(),
             cluster: config.cluster.id,
             node: config.node.id,
-            network: Arc::clone(&self.options.runtime.network),
+            runtime: self.options.runtime.clone(),
             pause: millis(config.links.reconnect_max_ms),
         });
         seeds.collect()

@@ -26,7 +26,7 @@ use crate::HostFacts;
 use crate::cluster::{Decommission, Members, reason_of_loss};
 use crate::extension::{Extension, Registered};
 use crate::runtime::{Listener, Runtime};
-use crate::server::{Acceptor, Services};
+use crate::server::{Acceptor, Gateway, Services, VitalSources};
 use crate::supervision::Supervision;
 
 pub use start_error::StartError;
@@ -61,6 +61,8 @@ pub struct Node {
     pub supervision: Arc<Supervision>,
     /// The members that it knows.
     pub members: Members,
+    /// The requests of the node, for servers of other protocols.
+    pub gateway: Gateway,
     decommission: Decommission,
     runtime: Runtime,
 }
@@ -109,7 +111,13 @@ pub async fn start(options: NodeOptions) -> Result<Node, StartError> {
     let client = parts.open(config.client_address()).await?;
     let client_address = client.address();
     parts.accept(client, ListenerKind::Client);
+    let sources = VitalSources {
+        store: Arc::downgrade(&parts.options.runtime.store),
+        started: parts.options.runtime.clock.now(),
+        proven: parts.background.published.proven.clone(),
+    };
     Ok(Node {
+        gateway: Gateway::new(Arc::clone(&parts.services), sources),
         client_address,
         bridge_address,
         supervision: parts.supervision,

@@ -16,6 +16,7 @@ use cartwheel::util::RestartRule;
 
 use super::routes::Routes;
 use super::{NodeOptions, StartError, millis};
+use crate::auth::Authenticator;
 use crate::background::{
     AntiEntropyActor, GcActor, HintStoreActor, NodeContext, Published, SchedulerActor,
     SchedulerHandle,
@@ -105,7 +106,9 @@ impl NodeParts {
         let rebuild = rebuild(&options, &identity, &ring)?;
         let clocks = Snapshot::new(None);
         let background = background(&options, mailboxes, &shards, &peers, &members, &rebuild);
+        let auth = Arc::new(authenticator(&options, &ring));
         let routes = Routes {
+            auth: Arc::clone(&auth),
             cluster_clock: cluster_clock(&options, &clocks),
             options: &options,
             mailboxes,
@@ -123,6 +126,8 @@ impl NodeParts {
 
         let (supervision, shards) = (routes.supervision, routes.shards);
         let services = Services {
+            tls: options.runtime.tls.clone(),
+            auth,
             identity,
             cluster_clock: routes.cluster_clock,
             rebuild,
@@ -138,13 +143,8 @@ impl NodeParts {
             unread: Arc::default(),
             unfinished: Arc::new(unfinished(config)),
         };
-        let buckets = LayoutSource {
-            peers: peers.clone(),
-            ring: ring.clone(),
-            ring_actor: mailboxes.ring.address(),
-        };
-
         Ok(Self {
+            buckets: layout_source(&peers, &ring, mailboxes),
             supervision,
             ring,
 
@@ -154,7 +154,6 @@ impl NodeParts {
             peer_states,
             peers,
             background,
-            buckets,
             observers: extensions.observers(),
             services: Arc::new(services),
             options,
@@ -222,6 +221,25 @@ fn rebuild(
     let start = (identity.store, identity.incarnation);
     let rebuild = StoreRebuild::open(identity.node, start, ring, &options.runtime);
     rebuild.map(Arc::new)
+}
+
+fn authenticator(
+    NodeOptions { runtime, .. }: &NodeOptions,
+    ring: &Snapshot<Ring>,
+) -> Authenticator {
+    Authenticator::new(
+        runtime.tls.is_some(),
+        ring.clone(),
+        Arc::clone(&runtime.entropy),
+    )
+}
+
+fn layout_source(peers: &Peers, ring: &Snapshot<Ring>, mailboxes: &Mailboxes) -> LayoutSource {
+    LayoutSource {
+        peers: peers.clone(),
+        ring: ring.clone(),
+        ring_actor: mailboxes.ring.address(),
+    }
 }
 
 fn cluster_clock(options: &NodeOptions, offsets: &Snapshot<Option<ClockOffsets>>) -> ClusterClock {

@@ -10,8 +10,9 @@ use cartwheel::message::{Path, TABLE};
 use super::NodeOptions;
 use super::parts::Mailboxes;
 use crate::admin::{
-    LayoutAdmin, ListAdmin, MetadataAdmin, StatusAdmin, founding_routes, ring_routes,
+    LayoutAdmin, ListAdmin, MetadataAdmin, StatusAdmin, UserAdmin, founding_routes, ring_routes,
 };
+use crate::auth::Authenticator;
 use crate::background::NodeContext;
 use crate::bridge::{Links, MissingHandler, PeerIdentity, Peers, Router};
 use crate::cluster::{ClockWatch, ClusterClock, GossipActor, LayoutSource, Members, RingActor};
@@ -25,6 +26,7 @@ pub struct Routes<'a> {
     pub mailboxes: &'a Mailboxes,
     pub extensions: &'a Registered,
     pub identity: PeerIdentity,
+    pub auth: Arc<Authenticator>,
     pub supervision: Arc<Supervision>,
     pub shards: Arc<ShardDispatcher>,
     pub links: Links,
@@ -40,7 +42,13 @@ impl Routes<'_> {
     pub fn router(&self) -> Result<Router, MissingHandler> {
         let mut router = Router::default();
         let layouts = self.layouts();
-        self.buckets(layouts.clone()).routes(&mut router);
+        let metadata = self.buckets(layouts.clone());
+        UserAdmin {
+            metadata: metadata.clone(),
+            auth: Arc::clone(&self.auth),
+        }
+        .routes(&mut router);
+        metadata.routes(&mut router);
         let lists = Arc::default();
         self.lists(&lists).routes(&mut router);
         self.status(lists).routes(&mut router);

@@ -16,7 +16,10 @@ mod store_rebuild;
 
 use std::sync::Arc;
 
+use cartwheel::node::NodeId;
 use cartwheel::store::ReplicaStore;
+
+use crate::tls::Tls;
 
 pub use clock::{Clock, MonotonicClock};
 pub(crate) use completions::{Completions, Sink};
@@ -39,4 +42,21 @@ pub struct Runtime {
     pub entropy: Arc<dyn EntropySource>,
     pub shards: Arc<dyn Shards>,
     pub store: Arc<dyn ReplicaStore>,
+    /// `None` for plaintext connections.
+    pub tls: Option<Arc<Tls>>,
+}
+
+impl Runtime {
+    /// Connects to a node. With TLS, fails unless its certificate is that of a node, and of `expected` if given.
+    pub(crate) async fn connect(
+        &self,
+        address: &str,
+        expected: Option<NodeId>,
+    ) -> std::io::Result<Box<dyn Stream>> {
+        let stream = self.network.connect(address.to_owned()).await?;
+        match &self.tls {
+            Some(tls) => tls.connect(stream, expected).await,
+            None => Ok(stream),
+        }
+    }
 }

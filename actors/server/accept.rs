@@ -150,8 +150,8 @@ impl Acceptor {
         turn: u64,
     ) {
         let (services, listener_kind) = (Arc::clone(&self.services), self.listener_kind);
-        self.on_shard(turn, arriving, async move |stream| {
-            serve(services, stream, listener_kind, state).await;
+        self.on_shard(turn, arriving, async move |stream, address| {
+            serve(services, stream, address, listener_kind, state).await;
             drop(slot);
         });
     }
@@ -161,7 +161,7 @@ impl Acceptor {
             return;
         };
         let (services, listener_kind) = (Arc::clone(&self.services), self.listener_kind);
-        self.on_shard(turn, arriving, async move |stream| {
+        self.on_shard(turn, arriving, async move |stream, _| {
             refuse(&services, listener_kind, stream).await;
             drop((refusal, permit));
         });
@@ -172,14 +172,15 @@ impl Acceptor {
         &self,
         turn: u64,
         arriving: Box<dyn Arriving>,
-        serve: impl AsyncFnOnce(Box<dyn Stream>) + Send + 'static,
+        serve: impl AsyncFnOnce(Box<dyn Stream>, std::net::IpAddr) + Send + 'static,
     ) {
         let count = u64::from(self.services.shards.shards().max(1));
         let shard = u16::try_from(turn % count).unwrap_or(0);
         let begin = move || {
             actix_rt::spawn(async move {
+                let address = arriving.address();
                 match arriving.attach().await {
-                    Ok(stream) => serve(stream).await,
+                    Ok(stream) => serve(stream, address).await,
                     Err(error) => tracing::debug!(%error, "connection closed before it was served"),
                 }
             });

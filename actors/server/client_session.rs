@@ -18,7 +18,8 @@ use tokio::io::{ReadHalf, WriteHalf};
 use super::batch_request::key_requests;
 use super::connection_state::ConnectionState;
 use super::refusals::{REPLACED_TIMEOUT, bad_frame, dismiss, last_frame};
-use super::services::{CLIENT_REPLY_LEN_MAX, Services};
+use super::services::Services;
+use crate::auth::Caller;
 use crate::runtime::Stream;
 use crate::shard::RequestBatch;
 use crate::wire::{BatchReply, FrameReader, Outbox, ReadError, ReplyTo, reply_frame, write_out};
@@ -28,6 +29,7 @@ type Reader = FrameReader<ReadHalf<Box<dyn Stream>>>;
 /// Serves a client after the handshake, until the connection ends.
 pub async fn serve_client(
     services: Arc<Services>,
+    caller: Caller,
     reader: Reader,
     write: WriteHalf<Box<dyn Stream>>,
     state: Arc<ConnectionState>,
@@ -39,6 +41,7 @@ pub async fn serve_client(
     let _ = outbox.push(welcome);
     let session = Session {
         services,
+        caller,
         outbox: Arc::clone(&outbox),
         state,
     };
@@ -51,6 +54,7 @@ pub async fn serve_client(
 
 struct Session {
     services: Arc<Services>,
+    caller: Caller,
     outbox: Arc<Outbox>,
     state: Arc<ConnectionState>,
 }
@@ -159,7 +163,7 @@ impl Session {
                 Err(error) => reply_to.reply(Err(error)),
             },
             (Sender::Client, Path::Batch) => self.batch(reply_to, &frame, requests),
-            (Sender::Client, Path::Cold) => self.handle(reply_to, frame),
+            (Sender::Client | Sender::Anyone, Path::Cold) => self.handle(reply_to, frame),
             _ => reply_to.reply(Err(unknown(frame.kind))),
         }
     }
@@ -178,6 +182,13 @@ impl Session {
         frame: &Frame,
         requests: &mut RequestBatch<'_>,
     ) {
+        if let Err(error) =
+            self.services
+                .auth
+                .authorize(&self.caller, frame.kind, Some(key_request.bucket()))
+        {
+            return reply_to.reply(Err(error));
+        }
         requests.push(ClientRequest {
             client: reply_to,
             key_request,
@@ -201,14 +212,10 @@ impl Session {
 
     /// Handles a request for the node itself, as opposed to a request for a key.
     fn handle(&self, reply_to: ReplyTo, frame: Frame) {
-        let services = Arc::clone(&self.services);
+        let (services, caller) = (Arc::clone(&self.services), self.caller.clone());
         actix_rt::spawn(async move {
-            let handled = services.handle(
-                frame.kind,
-                frame.body,
-                frame.remaining_ms,
-                CLIENT_REPLY_LEN_MAX,
-            );
+            let handled =
+                services.handle_client(&caller, frame.kind, frame.body, frame.remaining_ms);
             reply_to.reply(handled.await.map(ClientReply::Encoded));
         });
     }

@@ -1,27 +1,31 @@
 //! The handshake of a connection: `Hello`, its check, and the reply.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use cartwheel::admission::{Admission, HandshakeCheck, ListenerKind, admission};
+use cartwheel::admission::{Admission, HandshakeCheck, ListenerKind, admission, read_hello};
 use cartwheel::limits::{CLIENT_FRAME_LEN_MAX, SESSION_REQUESTS_MAX};
 use cartwheel::message::client::RequestError;
 use cartwheel::message::frame::Frame;
 use cartwheel::message::hello::{Hello, PeerKind, Welcome};
 use cartwheel::message::{Message, encode_as};
 use cartwheel::node::{IncarnationId, NodeId};
-use tokio::io::{AsyncWriteExt, ReadHalf, WriteHalf};
+use tokio::io::{ReadHalf, WriteHalf};
+use tokio::time::{Instant, timeout_at};
 
 use super::client_session::serve_client;
 use super::connection_state::ConnectionState;
 use super::peer_session::serve_peer;
 use super::refusals::{REPLACED_TIMEOUT, bad_frame, last_frame, refuse_with};
 use super::services::Services;
+use crate::auth::Caller;
 use crate::runtime::Stream;
-use crate::wire::{FrameReader, ReadError, reply_frame};
+use crate::tls::{Accepted, Security};
+use crate::wire::{FrameReader, ReadError, reply_frame, send};
 
-/// The timeout for a connection's `Hello`.
+/// The timeout for a connection's TLS handshake, `Hello` and login together.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
 type Reader = FrameReader<ReadHalf<Box<dyn Stream>>>;
@@ -30,9 +34,19 @@ type Reader = FrameReader<ReadHalf<Box<dyn Stream>>>;
 pub async fn serve(
     services: Arc<Services>,
     stream: Box<dyn Stream>,
+    address: IpAddr,
     listener_kind: ListenerKind,
     state: Arc<ConnectionState>,
 ) {
+    let deadline = Instant::now() + HANDSHAKE_TIMEOUT;
+    let accepted = tokio::select! {
+        biased;
+        accepted = timeout_at(deadline, services.secure(stream)) => accepted,
+        () = state.replaced() => return,
+    };
+    let Ok(Some(Accepted { stream, security })) = accepted else {
+        return;
+    };
     let (read, write) = tokio::io::split(stream);
     let reader = match listener_kind {
         ListenerKind::Client => {
@@ -40,36 +54,35 @@ pub async fn serve(
         }
         ListenerKind::Bridge => FrameReader::from_node(read, CLIENT_FRAME_LEN_MAX),
     };
-    let handshake = tokio::time::timeout(
-        HANDSHAKE_TIMEOUT,
-        shake_hands(&services, reader, listener_kind),
+    let handshake = timeout_at(
+        deadline,
+        shake_hands(&services, reader, listener_kind, (address, &security)),
     );
     let handshake = tokio::select! {
         biased;
-        () = state.replaced() => return end_replaced(&services, listener_kind, write).await,
+        () = state.replaced() => return end_with(services.limit_error(listener_kind), write).await,
         handshake = handshake => handshake,
     };
     match handshake {
         Ok(handshake) => handshake.proceed(services, write, state).await,
-        Err(_) => tracing::debug!("no Hello within {HANDSHAKE_TIMEOUT:?}: connection closed"),
+        Err(_) => {
+            let cause = format!("no handshake within {HANDSHAKE_TIMEOUT:?}");
+            end_with(RequestError::BadFrame { cause }, write).await;
+        }
     }
 }
 
-/// Sends an error on a connection that was evicted before the end of its handshake.
-async fn end_replaced(
-    services: &Services,
-    listener_kind: ListenerKind,
-    mut write: WriteHalf<Box<dyn Stream>>,
-) {
+/// Sends an error on a connection that ends before the end of its handshake.
+async fn end_with(error: RequestError, mut write: WriteHalf<Box<dyn Stream>>) {
     let mut bytes = BytesMut::new();
-    last_frame(services.limit_error(listener_kind)).encode(&mut bytes);
+    last_frame(error).encode(&mut bytes);
     // The connection ends whether or not the client reads the error.
-    let _ = tokio::time::timeout(REPLACED_TIMEOUT, write.write_all(&bytes)).await;
+    let _ = tokio::time::timeout(REPLACED_TIMEOUT, send(&mut write, &bytes)).await;
 }
 
 /// The result of a handshake, with the frame that replies to `Hello`.
 enum Handshake {
-    Client(Reader, Frame),
+    Client(Reader, Caller, Frame),
     Peer(Reader, (NodeId, IncarnationId), Frame),
     Refused(Reader, Frame),
     /// The connection ended before its first frame.
@@ -80,6 +93,7 @@ async fn shake_hands(
     services: &Services,
     mut reader: Reader,
     listener_kind: ListenerKind,
+    (address, security): (IpAddr, &Security),
 ) -> Handshake {
     let first = match reader.first_frame().await {
         Ok(first) => first,
@@ -87,6 +101,11 @@ async fn shake_hands(
         Err(error) => return Handshake::Refused(reader, last_frame(bad_frame(&error))),
     };
     let refusal = |error| reply_frame(Hello::KIND, first.call, Err(error));
+    // Authenticate first: the other checks tell the sender of the cluster's id and settings.
+    let caller = match authenticate(services, &first, address, security).await {
+        Ok(caller) => caller,
+        Err(error) => return Handshake::Refused(reader, refusal(error)),
+    };
     let (peer_kind, version) = match check_hello(services, &first, listener_kind) {
         Ok(checked) => checked,
         Err(error) => return Handshake::Refused(reader, refusal(error)),
@@ -96,7 +115,7 @@ async fn shake_hands(
         reply_frame(Hello::KIND, first.call, Ok(welcome))
     };
     match peer_kind {
-        PeerKind::Client(_) => Handshake::Client(reader, welcome(None)),
+        PeerKind::Client(_) => Handshake::Client(reader, caller, welcome(None)),
         PeerKind::Node {
             node: peer,
             incarnation,
@@ -114,6 +133,19 @@ async fn shake_hands(
             }
         },
     }
+}
+
+async fn authenticate(
+    services: &Services,
+    first: &Frame,
+    address: IpAddr,
+    security: &Security,
+) -> Result<Caller, RequestError> {
+    let hello = read_hello(first)?;
+    if let PeerKind::Node { node, .. } = hello.peer_kind {
+        services.auth.check_peer(security, node)?;
+    }
+    services.auth.login(address, security, hello.login).await
 }
 
 fn check_hello(
@@ -191,14 +223,14 @@ impl Handshake {
                 () = state.replaced() => {}
                 () = refuse_with(&services, &refusal, &mut reader, write) => {}
             },
-            Self::Client(reader, welcome) => {
-                serve_client(services, reader, write, state, &welcome).await;
+            Self::Client(reader, caller, welcome) => {
+                serve_client(services, caller, reader, write, state, &welcome).await;
             }
             Self::Peer(reader, peer, welcome) => {
                 state.set_peer();
                 let mut bytes = BytesMut::new();
                 welcome.encode(&mut bytes);
-                if write.write_all(&bytes).await.is_ok() {
+                if send(&mut write, &bytes).await.is_ok() {
                     serve_peer(services, peer, reader, write).await;
                 }
             }

@@ -4,10 +4,14 @@ mod accept;
 mod batch_request;
 mod client_session;
 mod connection_state;
+mod gateway;
 mod handshake;
 mod peer_session;
 mod refusals;
 mod services;
+mod vitals;
 
 pub use accept::Acceptor;
+pub use gateway::Gateway;
 pub use services::Services;
+pub use vitals::{VitalSources, Vitals};

@@ -273,7 +273,7 @@ impl PeerSession {
         let (services, outbox) = (Arc::clone(&self.services), Arc::clone(&self.outbox));
         let of_extensions = frame.kind.is_of_extensions();
         let known = match frame.kind.entry() {
-            Some(entry) => entry.sender == Sender::Node && entry.path == Path::Cold,
+            Some(entry) => entry.sender != Sender::Client && entry.path == Path::Cold,
             None => services.extensions.are_for_nodes(frame.kind),
         };
         if !known {

@@ -13,6 +13,7 @@ use tokio::io::{ReadHalf, WriteHalf};
 
 use super::services::Services;
 use crate::runtime::Stream;
+use crate::tls::Accepted;
 use crate::wire::{FrameReader, Outbox, ReadError, reply_frame, write_out};
 
 /// The timeout for sending an error to a refused connection.
@@ -53,6 +54,9 @@ pub async fn dismiss(
 /// Refuses a connection over the connection limit, with an error in reply to the connection's `Hello`.
 pub async fn refuse(services: &Services, listener_kind: ListenerKind, stream: Box<dyn Stream>) {
     let refusing = async {
+        let Some(Accepted { stream, .. }) = services.secure(stream).await else {
+            return;
+        };
         let (read, write) = tokio::io::split(stream);
         let mut reader = FrameReader::from_client(read, CLIENT_FRAME_LEN_MAX, &services.unfinished);
         if let Ok(first) = reader.first_frame().await {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use actix::Addr;
 use bytes::Bytes;
+use cartwheel::auth::{audited, bucket_of};
 use cartwheel::extension::Kinds;
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::limits::{ANSWER_FRAME_LEN_MAX, MESSAGE_LEN_MAX};
@@ -15,10 +16,12 @@ use cartwheel::node::NodeId;
 use cartwheel::replica::ReplicaError;
 use cartwheel::time::WallTime;
 
+use crate::auth::{Authenticator, Caller};
 use crate::bridge::{PeerConnections, PeerIdentity, Peers, Router};
 use crate::cluster::{ClusterClock, LayoutSyncActor, Members, SyncBuckets};
-use crate::runtime::{StoreRebuild, post};
+use crate::runtime::{StoreRebuild, Stream, post};
 use crate::shard::ShardDispatcher;
+use crate::tls::{Accepted, Tls};
 use crate::wire::ByteBudget;
 
 /// The services shared by a node's listeners.
@@ -26,6 +29,8 @@ pub struct Services {
     /// The ids of cluster, node and store, for handshakes.
     pub identity: PeerIdentity,
     pub cluster_clock: ClusterClock,
+    pub tls: Option<Arc<Tls>>,
+    pub auth: Arc<Authenticator>,
     /// Whether the store is rebuilding, and may lack acknowledged writes.
     pub rebuild: Arc<StoreRebuild>,
     /// The longest time that a record may be in flight between two nodes.
@@ -52,6 +57,45 @@ pub struct Services {
 }
 
 impl Services {
+    /// Answers the TLS handshake of a connection, if the node has TLS. `None` if the handshake fails.
+    pub async fn secure(&self, stream: Box<dyn Stream>) -> Option<Accepted> {
+        let Some(tls) = &self.tls else {
+            return Some(Accepted::plaintext(stream));
+        };
+        let accepted = tls.accept(stream).await;
+        accepted
+            .inspect_err(|error| tracing::debug!(%error, "TLS handshake failed"))
+            .ok()
+    }
+
+    /// Handles a client's request for the node itself, if the client may send it. Commands go to the audit log.
+    pub async fn handle_client(
+        &self,
+        caller: &Caller,
+        kind: Kind,
+        body: Bytes,
+        remaining_ms: u32,
+    ) -> Result<Bytes, RequestError> {
+        let authorized = self
+            .auth
+            .authorize(caller, kind, bucket_of(kind, &body)?.as_deref());
+        let command = audited(kind, &body);
+        let outcome = match authorized {
+            Ok(()) => {
+                // Log before the command runs: the node may not live to log the outcome.
+                command
+                    .iter()
+                    .for_each(|command| caller.audit(command, "received"));
+                self.handle(kind, body, remaining_ms, CLIENT_REPLY_LEN_MAX)
+                    .await
+            }
+            Err(error) => Err(error),
+        };
+        command
+            .iter()
+            .for_each(|command| caller.audit_outcome(command, outcome.as_ref().err()));
+        outcome
+    }
     /// Handles a request for the node itself within the time that its sender waits. The reply has no more than
     /// `len_max` bytes.
     pub async fn handle(

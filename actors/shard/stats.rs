@@ -20,6 +20,8 @@ pub struct ShardStats {
     pub replica: ReplicaCounters,
     /// Records that wait for the committer.
     pub unwritten: usize,
+    /// The memory of the record cache.
+    pub cached_bytes: usize,
     /// The origin of the next dot.
     pub origin: Option<Origin>,
 }
@@ -40,6 +42,7 @@ impl ShardStats {
     pub fn report_replica<A: Clone>(&mut self, machine: &Replica<A>) {
         self.replica = machine.counters();
         self.unwritten = machine.unwritten();
+        self.cached_bytes = machine.cached_bytes();
         self.origin = Some(machine.origin());
     }
 }

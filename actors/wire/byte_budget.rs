@@ -33,6 +33,11 @@ impl ByteBudget {
             share,
         }
     }
+
+    /// The bytes that connections hold above their shares.
+    pub fn bytes(&self) -> usize {
+        self.bytes.load(Ordering::Relaxed)
+    }
 }
 
 /// One connection's usage of the budget.

@@ -18,4 +18,4 @@ pub use frames::{reply_frame, request_frame};
 pub use outbox::{Closed, Outbox};
 pub use packing::packed;
 pub use reply_to::ReplyTo;
-pub use writer::write_out;
+pub use writer::{send, write_out};

@@ -15,6 +15,12 @@ pub async fn write_out(outbox: &Outbox, write: impl AsyncWrite + Unpin) {
     write_within(outbox, write, STALLED_AFTER).await;
 }
 
+/// Writes bytes and flushes them: TLS keeps the bytes that the socket does not take at once.
+pub async fn send(write: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) -> std::io::Result<()> {
+    write.write_all(bytes).await?;
+    write.flush().await
+}
+
 async fn write_within(outbox: &Outbox, mut write: impl AsyncWrite + Unpin, stalled: Duration) {
     while let Some(mut bytes) = outbox.take().await {
         let len = bytes.len();
@@ -25,11 +31,17 @@ async fn write_within(outbox: &Outbox, mut write: impl AsyncWrite + Unpin, stall
                 _ => return outbox.close(),
             }
         }
+        if !matches!(
+            tokio::time::timeout(stalled, write.flush()).await,
+            Ok(Ok(()))
+        ) {
+            return outbox.close();
+        }
         outbox.wrote(len);
     }
     outbox.close();
     // A failure here means that the connection is closed already.
-    let _ = write.shutdown().await;
+    let _ = tokio::time::timeout(stalled, write.shutdown()).await;
 }
 
 #[cfg(test)]

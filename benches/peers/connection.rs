@@ -61,7 +61,7 @@ impl Connection {
         let found = match self {
             Self::Cartwheel(bucket) => {
                 let object = bucket.get(key).send().await?;
-                object.value().map(|value| value.len())
+                object.value()?.map(|value| value.len())
             }
             Self::Redis(connection) => {
                 let value: Option<Vec<u8>> = connection.get(key).await?;

@@ -1,10 +1,10 @@
 //! CPU time and file systems of all nodes, for the report.
 
-use std::time::Duration;
-
 use cartwheel::message::client::StatusDescription;
 use cartwheel_client::{Client, Error};
 use futures::future::join_all;
+
+use crate::arguments::Target;
 
 /// Connections to all nodes that reply.
 pub struct Nodes {
@@ -17,12 +17,13 @@ pub struct NodesStatus {
 }
 
 impl Nodes {
-    /// Connects to every member that replies within `patience`.
-    pub async fn of(client: &Client, patience: Duration) -> Result<Self, Error> {
+    /// Connects to every member that replies within the timeout.
+    pub async fn of(client: &Client, target: &Target) -> Result<Self, Error> {
         let members = client.ring().await?.members.into_iter();
-        let clients = members.map(|member| {
-            let builder = Client::builder().endpoints([member.client]);
-            builder.timeout(patience).connect_timeout(patience).build()
+        let clients = members.map(async |member| {
+            target
+                .connect_member(&member.client, target.timeout())
+                .await
         });
         let clients = join_all(clients).await;
         let clients = clients.into_iter().map(Result::ok).collect();

@@ -18,7 +18,6 @@ use super::schedule::Schedule;
 use super::worker::Worker;
 use super::workload::Workload;
 use crate::arguments::Target;
-use crate::endpoint::Endpoint;
 use crate::failure::Failure;
 use crate::policy::{default_policy, policy};
 use crate::process_time;
@@ -36,7 +35,7 @@ pub async fn run(
     let client = target.connect().await?;
     let policy = bucket(&client, workload).await?;
     check_values(workload, &policy)?;
-    let nodes = Nodes::of(&client, target.timeout()).await?;
+    let nodes = Nodes::of(&client, target).await?;
     let space = KeySpace::new(workload.prefix(), workload.keys, workload.zipf);
     let mut workers = workers(target, workload, &space).await?;
     if workload.loads_first() {
@@ -120,12 +119,12 @@ async fn connection(target: &Target, number: u32, direct: bool) -> Result<Client
     let mut endpoints = target.endpoints.clone();
     let count = endpoints.len().max(1);
     endpoints.rotate_left(usize::try_from(number).unwrap_or(0) % count);
-    let builder = Client::builder().endpoints(endpoints.iter().map(Endpoint::as_str));
+    let builder = target.builder(&endpoints)?;
     let builder = match direct {
         true => builder.follow_layout(),
         false => builder.connections(1),
     };
-    Ok(builder.timeout(target.timeout()).build().await?)
+    Ok(builder.build().await?)
 }
 
 async fn load_all(

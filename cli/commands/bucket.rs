@@ -9,11 +9,10 @@ use cartwheel_client::Client;
 use clap::{Args, Subcommand, ValueEnum};
 
 use crate::arguments::Target;
-use crate::connection;
 use crate::failure::Failure;
 use crate::output::{self, Format};
 use crate::policy::{default_policy, differences, policy};
-use crate::whole_number;
+use crate::{connection, whole_number};
 
 /// Create or list buckets, each with its replication factor and consistency level
 #[derive(Debug, Args)]

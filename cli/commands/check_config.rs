@@ -53,6 +53,7 @@ impl CheckConfig {
             sources.lower_last();
         }
         let (config, ..) = node::load(sources, extensions, node::Asking::Once)?;
+        node::TlsFiles::load(&config.tls, Some(config.node.id))?;
         let report = self.report(&config, awaits_seed);
         Ok(output::show(format, &report, as_text)?)
     }

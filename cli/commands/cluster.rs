@@ -174,7 +174,7 @@ impl From<Replace> for StagedChange {
     }
 }
 
-fn node(word: &str) -> Result<NodeId, ParseIntError> {
+pub fn node(word: &str) -> Result<NodeId, ParseIntError> {
     word.strip_prefix("node-")
         .unwrap_or(word)
         .parse()
@@ -350,7 +350,7 @@ fn cells(member: &ClusterMember) -> [String; HEADINGS.len()] {
 }
 
 fn up(member: &ClusterMember) -> &'static str {
-    if survey::is_gone(member) {
+    if member.is_gone() {
         "-"
     } else if member.is_up {
         "yes"

@@ -5,10 +5,10 @@ use cartwheel_client::Client;
 use clap::Args;
 
 use crate::arguments::Target;
+use crate::connection;
 use crate::failure::Failure;
 use crate::members::{self};
 use crate::output::{self, Format};
-use crate::{connection, metrics};
 
 /// Show every member's metrics for Prometheus: requests, backpressure, tombstones
 ///
@@ -28,7 +28,7 @@ impl Counters {
             nodes.extend(member.reply);
         }
         Ok(output::show(format, &nodes, |nodes| {
-            metrics::as_text(nodes)
+            cartwheel_http::counters_as_text(nodes)
         })?)
     }
 }

@@ -59,8 +59,8 @@ pub struct Dev {
     #[arg(long, value_name = "DIR", default_value = "data/dev", value_hint = ValueHint::DirPath)]
     data: PathBuf,
     /// Client port of the first node; each further node uses the port ten higher. Nodes talk to each
-    /// other on the client port plus one. By default the port that the cluster was created with, 7400
-    /// for a new one
+    /// other on the client port plus one, and serve HTTP on the client port plus two. By default the port
+    /// that the cluster was created with, 7400 for a new one
     #[arg(long, value_name = "PORT",
           value_parser = whole_number::between::<u16>(1, i64::from(u16::MAX)))]
     port: Option<u16>,
@@ -79,6 +79,7 @@ struct Running {
     node: u8,
     client: String,
     bridge: String,
+    http: String,
     process_id: u32,
     config: PathBuf,
 }
@@ -273,6 +274,7 @@ fn announce(nodes: &[NodeProcess], format: Option<Format>) -> Result<(), Failure
         node: process.node.id,
         client: process.node.client.clone(),
         bridge: process.node.bridge.clone(),
+        http: format!("http://{}", process.node.http),
         process_id: process.process_id,
         config: process.node.config_file(),
     });
@@ -293,8 +295,10 @@ fn as_text(running: &[Running]) -> String {
     }
     let endpoints: Vec<&str> = running.iter().map(|node| node.client.as_str()).collect();
     let endpoints = endpoints.join(",");
+    let consoles: Vec<&str> = running.iter().map(|node| node.http.as_str()).collect();
+    let consoles = consoles.join(" ");
     format!(
-        "{table}\n\nIn another terminal:\n  export CARTWHEEL_ENDPOINTS={endpoints}\n  \
+        "{table}\n\nConsole, metrics and HTTP API: {consoles}\n\nIn another terminal:\n  export CARTWHEEL_ENDPOINTS={endpoints}\n  \
          cartwheel put default hello world\n  cartwheel get default hello\nCtrl-C stops all nodes."
     )
 }

@@ -1,9 +1,12 @@
 //! `cartwheel health`.
 
-use cartwheel::health::{Cause, Health as ClusterHealth, Verdict};
-use clap::Args;
-use serde::Serialize;
+use std::time::Duration;
 
+use cartwheel::health::{Health as ClusterHealth, HealthReport, Verdict};
+use cartwheel::node::NodeId;
+use clap::Args;
+
+use super::cluster::node;
 use crate::arguments::Target;
 use crate::connection;
 use crate::failure::Failure;
@@ -17,47 +20,64 @@ use crate::survey::Survey;
 /// healthy, 3 if it is not, and 4 if no node replies. With -o json: {"verdict":…,"nodes":…,"nodes_up":…,
 /// "causes":[{"kind":…,"message":…,"advice":…}]}.
 #[derive(Debug, Args)]
-pub struct Health {}
-
-#[derive(Serialize)]
-struct Report<'a> {
-    verdict: Verdict,
-    nodes: usize,
-    nodes_up: usize,
-    causes: Vec<Explained<'a>>,
+pub struct Health {
+    /// Check instead that stopping this node leaves every partition its quorum, and that no rebuild or layout change
+    /// depends on the node: exit code 0 if so, else 3. For rolling restarts
+    #[arg(long, value_name = "NODE", value_parser = node)]
+    safe_to_stop: Option<NodeId>,
+    /// Wait until the node is safe to stop
+    #[arg(long, requires = "safe_to_stop")]
+    wait: bool,
 }
 
-#[derive(Serialize)]
-struct Explained<'a> {
-    #[serde(flatten)]
-    cause: &'a Cause,
-    message: String,
-    advice: &'static str,
-}
+const POLL: Duration = Duration::from_secs(1);
 
 impl Health {
     pub fn run(self, target: &Target, format: Option<Format>) -> Result<(), Failure> {
+        if let Some(node) = self.safe_to_stop {
+            return self.check_stop(node, target, format);
+        }
         let health = connection::block_on(Survey::take(target, None))?.health();
-        let shown = output::show(format, &report(&health), |_| as_text(&health));
+        let shown = output::show(format, &HealthReport::from(&health), |_| as_text(&health));
         // Check the verdict before any output error: a closed pipe must not turn a bad verdict into success.
         if health.verdict != Verdict::Healthy {
             return Err(Failure::Shown(FailureKind::Refused));
         }
         Ok(shown?)
     }
-}
 
-fn report(health: &ClusterHealth) -> Report<'_> {
-    let causes = health.causes.iter().map(|cause| Explained {
-        cause,
-        message: cause.message(),
-        advice: cause.advice(),
-    });
-    Report {
-        verdict: health.verdict,
-        nodes: health.nodes,
-        nodes_up: health.nodes_up,
-        causes: causes.collect(),
+    fn check_stop(
+        &self,
+        node: NodeId,
+        target: &Target,
+        format: Option<Format>,
+    ) -> Result<(), Failure> {
+        let verdict = connection::block_on(async {
+            let (mut verdict, mut noted) =
+                (Survey::take(target, None).await?.stop(node)?, Vec::new());
+            while self.wait && !verdict.is_safe && !verdict.is_permanent {
+                if verdict.reasons != noted {
+                    output::note(&format!("waiting: {}", verdict.reasons.join("; ")));
+                }
+                tokio::time::sleep(POLL).await;
+                noted = verdict.reasons;
+                verdict = connection::patiently(async || Survey::take(target, None).await)
+                    .await?
+                    .stop(node)?;
+            }
+            Ok(verdict)
+        })?;
+        let shown = output::show(format, &verdict, |verdict| match verdict.is_safe {
+            true => format!("{node} is safe to stop"),
+            false => format!(
+                "{node} is not safe to stop:\n- {}",
+                verdict.reasons.join("\n- ")
+            ),
+        });
+        match verdict.is_safe {
+            true => Ok(shown?),
+            false => Err(Failure::Shown(FailureKind::Refused)),
+        }
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod bench;
 mod bucket;
+mod cert;
 mod check_config;
 mod cluster;
 mod completions;
@@ -23,6 +24,7 @@ mod ring;
 mod salvage;
 mod serve;
 mod status;
+mod user;
 
 use cartwheel_actors::extension::Extension;
 use clap::Subcommand;
@@ -54,6 +56,8 @@ pub enum Command {
     Repair(OnCluster<repair::Repair>),
     Ring(OnCluster<ring::Ring>),
     Cluster(OnCluster<cluster::Cluster>),
+    User(OnCluster<user::User>),
+    Cert(cert::Cert),
     Salvage(OnCluster<salvage::Salvage>),
     Bench(OnCluster<bench::Bench>),
     CheckConfig(check_config::CheckConfig),
@@ -96,6 +100,8 @@ pub fn run(arguments: Arguments, extensions: Vec<Extension>) -> Result<(), Failu
         Command::Repair(on) => on.command.run(&on.target, format),
         Command::Ring(on) => on.command.run(&on.target, format),
         Command::Cluster(on) => on.command.run(&on.target, format),
+        Command::User(on) => on.command.run(&on.target, format),
+        Command::Cert(command) => command.run(format),
         Command::Salvage(on) => on.command.run(&on.target, format, &extensions),
         Command::Bench(on) => on.command.run(&on.target, format),
         Command::CheckConfig(command) => command.run(format, &extensions),

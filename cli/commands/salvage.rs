@@ -89,7 +89,7 @@ impl Salvage {
 
     async fn connect(&self, target: &Target, config: &Config) -> Result<Offers, Failure> {
         let client = target
-            .builder(&target.endpoints)
+            .builder(&target.endpoints)?
             .cluster(config.cluster.id)
             .build()
             .await?;

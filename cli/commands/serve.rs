@@ -10,18 +10,20 @@ use cartwheel::membership::Bootstrap;
 use cartwheel_actors::extension::Extension;
 use cartwheel_actors::node::{self, Node, NodeOptions};
 use cartwheel_actors::runtime::{ArbiterShards, MonotonicClock, OsEntropy, Runtime, TcpNetwork};
+use cartwheel_actors::tls::Tls;
+use cartwheel_http::HttpServer;
+use cartwheel_storage::is_disk_full;
 use clap::{Args, ValueHint};
+use sd_notify::NotifyState;
 use serde::Serialize;
 
 use crate::configuration::{self, ConfigurationError, Setting, Sources};
 use crate::failure::Failure;
-use crate::node::restart;
 use crate::node::{
-    Asking, Host, LogFormat, NodeStore, ServeError, StopReason, Stopping, divide_open_files, load,
-    start_logs,
+    Asking, Host, LogFormat, NodeStore, ServeError, StopReason, Stopping, TlsFiles,
+    divide_open_files, load, restart, start_logs,
 };
 use crate::output::{self, Format};
-use cartwheel_storage::is_disk_full;
 
 /// Run a node until SIGINT or SIGTERM, or until it is decommissioned
 ///
@@ -43,7 +45,7 @@ pub struct Serve {
     /// To bootstrap a node into an existing cluster, use --seed and `cartwheel cluster join` instead
     #[arg(long)]
     bootstrap: bool,
-    /// Allow addresses other than loopback, although traffic is not encrypted (listen.insecure)
+    /// Allow addresses other than loopback without TLS, although anyone who reaches them is an admin (listen.insecure)
     #[arg(long)]
     insecure: bool,
     /// Setting, as in node.id=2; may be repeated
@@ -67,6 +69,8 @@ struct Serving {
     node: u64,
     client: String,
     bridge: String,
+    /// The URL of the console; `None` if HTTP is off.
+    http: Option<String>,
     process_id: u32,
 }
 
@@ -74,13 +78,26 @@ impl Serve {
     pub fn run(self, format: Option<Format>, extensions: Vec<Extension>) -> Result<(), Failure> {
         start_logs(self.log);
         let (mut config, memory, contact) = load(self.sources()?, &extensions, Asking::Patiently)?;
+        let tls_files = TlsFiles::load(&config.tls, Some(config.node.id))?;
+        let tls = tls_files.as_ref().map(|files| Arc::clone(&files.tls));
+        tls_files
+            .into_iter()
+            .try_for_each(TlsFiles::watch)
+            .map_err(ServeError::from)?;
         let files = divide_open_files(&FileNeeds {
             connections_max: config.clients.connections_max,
             members: config.cluster.members.len(),
             shards: shards(&config),
         });
         let files = files?;
-        config.clients.connections_max = files.connections;
+        config.clients.connections_max = match files.connections < config.clients.connections_max {
+            // Files are short, so those of HTTP can't come out of the store's share.
+            true => files
+                .connections
+                .saturating_sub(HttpServer::connections_max(files.connections))
+                .max(1),
+            false => files.connections,
+        };
         let open_files_max = files.store_files_max();
         let accept_lost_writes = self.accept_lost_writes;
         let store = NodeStore::open(
@@ -94,7 +111,7 @@ impl Serve {
             contact.save()?;
         }
         let system = actix_rt::System::new();
-        let served = system.block_on(self.serve(config, memory, extensions, &store, format));
+        let served = system.block_on(self.serve((config, tls), memory, extensions, &store, format));
         // Dropping the system ends this thread's actors, which hold references to the store.
         drop(system);
         store.close();
@@ -131,7 +148,7 @@ impl Serve {
 
     async fn serve(
         &self,
-        config: Config,
+        (config, tls): (Config, Option<Arc<Tls>>),
         memory: MemoryParts,
         extensions: Vec<Extension>,
         store: &NodeStore,
@@ -147,7 +164,8 @@ impl Serve {
             NodeStore::Memory { .. } => Bootstrap::Implied,
             NodeStore::Rocks(_) => Bootstrap::No,
         };
-        let options = options(config, memory, extensions, store, bootstrap, &stopping);
+        let mut options = options(config, memory, extensions, store, bootstrap, &stopping);
+        options.runtime.tls = tls;
         let shards = Arc::clone(&options.runtime.shards);
         let reason = until_stopped(options, &mut stopping, format).await;
         // Stop the shards even after a failed start: they hold references to the store, which is closed next.
@@ -163,16 +181,34 @@ async fn until_stopped(
     format: Option<Format>,
 ) -> Result<StopReason, Failure> {
     let id = options.config.node.id;
+    // Probes are answered while the node starts, which can take as long as its seeds are down.
+    let http = HttpServer::start(&options.config, options.runtime.tls.clone())
+        .map_err(ServeError::from)?;
     let node = tokio::select! {
         biased;
         started = node::start(options) => started.map_err(ServeError::from)?,
         reason = stopping.reason() => return Ok(reason),
     };
-    announce(id.0, &node, format)?;
-    tokio::select! {
+    http.iter()
+        .for_each(|http| http.serve(node.gateway.clone()));
+    announce(id.0, &node, http.as_ref().map(HttpServer::url), format)?;
+    notify_systemd(NotifyState::Ready);
+    let reason = tokio::select! {
         biased;
-        reason = stopping.reason() => Ok(reason),
-        () = node.has_left() => Ok(StopReason::Left),
+        reason = stopping.reason() => reason,
+        () = node.has_left() => StopReason::Left,
+    };
+    // After a fatal error the process may restart itself, which systemd must not take for a stop.
+    if !matches!(reason, StopReason::Fatal(_)) {
+        notify_systemd(NotifyState::Stopping);
+    }
+    Ok(reason)
+}
+
+/// Does nothing unless systemd has started the process.
+fn notify_systemd(state: NotifyState<'_>) {
+    if let Err(error) = sd_notify::notify(&[state]) {
+        tracing::warn!(%error, "could not notify systemd");
     }
 }
 
@@ -193,6 +229,7 @@ fn options(
             entropy: Arc::new(OsEntropy),
             shards: Arc::new(ArbiterShards::default()),
             store: store.shared(),
+            tls: None,
         },
         store: store.id(),
         bootstrap,
@@ -211,11 +248,17 @@ fn shards(config: &Config) -> u16 {
     }
 }
 
-fn announce(id: u64, node: &Node, format: Option<Format>) -> Result<(), Failure> {
+fn announce(
+    id: u64,
+    node: &Node,
+    http: Option<String>,
+    format: Option<Format>,
+) -> Result<(), Failure> {
     let serving = Serving {
         node: id,
         client: node.client_address.clone(),
         bridge: node.bridge_address.clone(),
+        http,
         process_id: std::process::id(),
     };
     Ok(output::show(format, &serving, |serving| {
@@ -225,7 +268,12 @@ fn announce(id: u64, node: &Node, format: Option<Format>) -> Result<(), Failure>
             bridge,
             ..
         } = serving;
-        format!("node-{node} serves clients on {client} and nodes on {bridge}")
+        let console = serving
+            .http
+            .as_ref()
+            .map(|url| format!("; console and metrics at {url}"))
+            .unwrap_or_default();
+        format!("node-{node} serves clients on {client} and nodes on {bridge}{console}")
     })?)
 }
 

@@ -13,11 +13,11 @@ use super::{ClusterFileError, DataLock, Identity, Roster};
 /// Maximum number of nodes: three processes per core are already too many for a laptop.
 pub const NODES_MAX: u8 = 32;
 
-/// Distance between the client ports of two nodes; the bridge port is the client port plus one.
+/// Distance between the client ports of two nodes; the next two ports are for the bridge and HTTP.
 const PORT_STEP: u16 = 10;
 
 /// Settings that differ per node, which users can't set.
-pub const OWN_SETTINGS: [&str; 9] = [
+pub const OWN_SETTINGS: [&str; 14] = [
     "node.id",
     "node.client",
     "node.bridge",
@@ -27,6 +27,11 @@ pub const OWN_SETTINGS: [&str; 9] = [
     "cluster.members",
     "listen.client",
     "listen.bridge",
+    "listen.http",
+    "cluster.secret_file",
+    "tls.ca",
+    "tls.certificate",
+    "tls.key",
 ];
 
 /// The nodes of a local cluster.
@@ -47,6 +52,7 @@ pub struct PlannedNode {
     pub id: u8,
     pub client: String,
     pub bridge: String,
+    pub http: String,
     pub folder: PathBuf,
 }
 
@@ -129,7 +135,7 @@ impl Plan {
     /// The highest port that these nodes need; `None` if that port would exceed 65535.
     pub fn last_port(nodes: u8, port: u16) -> Option<u16> {
         let steps = PORT_STEP.checked_mul(u16::from(nodes.checked_sub(1)?))?;
-        port.checked_add(steps)?.checked_add(1)
+        port.checked_add(steps)?.checked_add(2)
     }
 
     /// Shards per node, so that all nodes together have one thread per core. With three nodes on two cores, two shards
@@ -207,6 +213,7 @@ impl PlannedNode {
             id,
             client: format!("127.0.0.1:{client}"),
             bridge: format!("127.0.0.1:{}", client + 1),
+            http: format!("127.0.0.1:{}", client + 2),
             folder: data.join(name(id)),
         }
     }
@@ -263,8 +270,8 @@ mod tests {
 
     #[test]
     fn a_plan_with_a_port_over_65535_is_invalid() {
-        assert_eq!(Plan::last_port(3, 7400), Some(7421));
-        assert_eq!(Plan::last_port(1, 65_534), Some(65_535));
+        assert_eq!(Plan::last_port(3, 7400), Some(7422));
+        assert_eq!(Plan::last_port(1, 65_533), Some(65_535));
         assert_eq!(Plan::last_port(2, 65_530), None);
         assert_eq!(Plan::last_port(0, 7400), None);
     }

@@ -30,7 +30,7 @@ pub fn probe(plan: &Plan) -> Result<(), PortError> {
     let addresses = plan
         .nodes
         .iter()
-        .flat_map(|node| [&node.client, &node.bridge]);
+        .flat_map(|node| [&node.client, &node.bridge, &node.http]);
     let taken = addresses.map(|address| {
         TcpListener::bind(address).map_err(|cause| {
             let address = address.clone();

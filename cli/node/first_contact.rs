@@ -5,11 +5,12 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use cartwheel::config::{Config, listed};
+use cartwheel::config::{Config, TlsSection, listed};
 use cartwheel::message::client::{Founding, FoundingDescription, MemberDescription};
-use cartwheel_client::{Client, Error};
+use cartwheel_client::{Client, ClientBuilder, Error, Tls};
 use tokio::time::sleep;
 
+use super::TlsFiles;
 use super::serve_error::ServeError;
 use super::stop::Stopping;
 use crate::configuration::Sources;
@@ -49,10 +50,21 @@ impl FirstContact {
             sources.lower_last();
             return Ok(None);
         }
-        let Some(seed) = sources.of_node("seed") else {
+        let Some(seed) = sources.text_of("node", "seed") else {
             return Ok(None);
         };
-        let founding = connection::block_on(ask(&seed, asking))?;
+        let [ca, certificate, key] = ["ca", "certificate", "key"]
+            .map(|name| sources.text_of("tls", name).unwrap_or_default());
+        let files = TlsFiles::load(
+            &TlsSection {
+                ca,
+                certificate,
+                key,
+            },
+            None,
+        )?;
+        let tls = files.map(|files| Tls::from(files.tls.client_config()));
+        let founding = connection::block_on(ask(&seed, tls.as_ref(), asking))?;
         sources.text(Path::new(&seed), &as_toml(&founding))?;
         sources.lower_last();
         Ok(Some(Self {
@@ -64,7 +76,7 @@ impl FirstContact {
 
     /// Whether this is the configuration of a new node that gets its seed only on the command line.
     pub fn awaits_seed(sources: &Sources) -> bool {
-        let has = |name: &str| sources.of_node(name).is_some();
+        let has = |name: &str| sources.text_of("node", name).is_some();
         let knows_cluster = sources.has("cluster.members") || saved_path(sources).exists();
         has("client") && has("bridge") && !has("seed") && !knows_cluster
     }
@@ -101,11 +113,15 @@ impl FirstContact {
 }
 
 fn saved_path(sources: &Sources) -> PathBuf {
-    Path::new(&sources.of_node("data_dir").unwrap_or_default()).join(FILE)
+    Path::new(&sources.text_of("node", "data_dir").unwrap_or_default()).join(FILE)
 }
 
-async fn ask(seeds: &str, asking: Asking) -> Result<FoundingDescription, Failure> {
-    let mut asked = ask_once(seeds).await;
+async fn ask(
+    seeds: &str,
+    tls: Option<&Tls>,
+    asking: Asking,
+) -> Result<FoundingDescription, Failure> {
+    let mut asked = ask_once(seeds, tls).await;
     if asking == Asking::Patiently && is_unanswered(&asked) {
         // The first process of a container ignores signals that it has no handler for.
         let mut stopping = Stopping::new().map_err(ServeError::from)?;
@@ -115,7 +131,7 @@ async fn ask(seeds: &str, asking: Asking) -> Result<FoundingDescription, Failure
         while is_unanswered(&asked) {
             let again = async {
                 sleep(PAUSE).await;
-                ask_once(seeds).await
+                ask_once(seeds, tls).await
             };
             asked = tokio::select! {
                 biased;
@@ -130,8 +146,14 @@ async fn ask(seeds: &str, asking: Asking) -> Result<FoundingDescription, Failure
     })
 }
 
-async fn ask_once(seeds: &str) -> Result<FoundingDescription, Error> {
-    let client = Client::builder().endpoints(listed(seeds)).build().await?;
+async fn ask_once(seeds: &str, tls: Option<&Tls>) -> Result<FoundingDescription, Error> {
+    let builder = Client::builder().endpoints(listed(seeds));
+    let client = tls
+        .cloned()
+        .into_iter()
+        .fold(builder, ClientBuilder::tls)
+        .build()
+        .await?;
     client.ask(&Founding {}).await
 }
 

@@ -24,8 +24,11 @@ pub enum ServeError {
     )]
     StoreOnDisk { path: PathBuf },
     /// The node can't start: a port is in use, for example.
+
     #[error("can't start: {0}")]
     Start(#[from] StartError),
+    #[error("can't start: {0}")]
+    Http(#[from] cartwheel_http::ListenError),
     /// The seed did not return the settings of its cluster.
     #[error("can't get the settings of the cluster from the seed {seed}: {cause}")]
     Seed {
@@ -77,6 +80,9 @@ impl ServeError {
             _ if self.is_damage() => {
                 "The disk, or a copy of its files, is damaged: check it. If the other nodes are intact, start with an \
                  empty directory: the node rebuilds from them before it serves reads."
+            }
+            Self::Http(_) => {
+                "Stop the process that uses this port, or set listen.http to another address, or to off."
             }
             Self::Seed { .. } => "Give the client address of a running node: node.seed, or --seed.",
             Self::SeedDiffers { .. } => "Copy the setting from a node of that cluster.",

@@ -1,12 +1,15 @@
 //! Bucket handle, with all requests for its keys.
 
+use std::marker::PhantomData;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use cartwheel_wire::message::client::{Locate, Located, Tombstone, TombstoneDescription};
+use futures::stream::BoxStream;
 
 use crate::batch::{DeleteBatch, DeleteItem, GetBatch, PutBatch, PutItem};
 use crate::client::Client;
+use crate::codec::{Json, Raw};
 use crate::delete::Delete;
 use crate::error::Error;
 use crate::get::Get;
@@ -14,6 +17,7 @@ use crate::list::List;
 use crate::object::Context;
 use crate::put::Put;
 use crate::shared::Target;
+use crate::typed::{Typed, Updated};
 
 /// Handle for a bucket, by name. Creating the handle does not check that the bucket exists.
 #[derive(Clone, Debug)]
@@ -50,7 +54,32 @@ impl Bucket {
         Get::new(self.target(), Bytes::copy_from_slice(key.as_ref()))
     }
 
-    /// Writes a value.
+    /// This bucket with values of a type, stored as JSON.
+    pub fn json<T>(&self) -> Typed<Json<T>> {
+        self.typed(Json(PhantomData))
+    }
+
+    /// This bucket with values in an encoding of your own.
+    pub fn typed<C>(&self, codec: C) -> Typed<C> {
+        Typed {
+            bucket: self.clone(),
+            codec,
+        }
+    }
+
+    /// Reads a key, merges its siblings, changes the value, and replaces what was read: see [`Typed::update`]. The new
+    /// value has no content type and no metadata.
+    pub async fn update(
+        &self,
+        key: impl AsRef<[u8]>,
+        resolve: impl FnMut(Vec<Bytes>) -> Bytes,
+        change: impl FnMut(Option<Bytes>) -> Bytes,
+    ) -> Result<Updated<Bytes>, Error> {
+        self.typed(Raw).update(key, resolve, change).await
+    }
+
+    /// Writes a value. Without a [context](Put::context) it becomes a sibling: to change a value, use
+    /// [`update`](Self::update).
     pub fn put(&self, key: impl AsRef<[u8]>, value: impl Into<Bytes>) -> Put {
         let key = Bytes::copy_from_slice(key.as_ref());
         Put::new(self.target(), key, value.into())
@@ -83,7 +112,12 @@ impl Bucket {
         DeleteBatch::new(self.target(), items.collect())
     }
 
-    /// Lists the keys.
+    /// Streams all keys: see [`List::keys`].
+    pub fn keys(&self) -> BoxStream<'static, Result<Bytes, Error>> {
+        self.list().keys()
+    }
+
+    /// Lists the keys, page by page.
     pub fn list(&self) -> List {
         List::new(self.target())
     }

@@ -5,9 +5,11 @@ use std::time::Duration;
 
 use cartwheel_wire::entropy::Entropy;
 use cartwheel_wire::limits::CLIENT_NAME_LEN_MAX;
+use cartwheel_wire::message::client::{Login, Password};
 use cartwheel_wire::message::hello::{Hello, PROTOCOL_VERSIONS, PeerKind};
 use cartwheel_wire::node::ClusterId;
 
+use crate::Tls;
 use crate::client::Client;
 use crate::connect::{Connect, TcpConnect};
 use crate::connection::Handshake;
@@ -42,6 +44,7 @@ pub struct ClientBuilder {
     retries: u32,
     name: String,
     cluster: Option<ClusterId>,
+    login: Option<Login>,
     connect: Arc<dyn Connect>,
     entropy: Option<Box<dyn Entropy + Send>>,
 }
@@ -59,6 +62,7 @@ impl ClientBuilder {
             retries: RETRIES,
             name: concat!("cartwheel-client ", env!("CARGO_PKG_VERSION")).to_owned(),
             cluster: None,
+            login: None,
             connect: Arc::new(TcpConnect),
             entropy: None,
         }
@@ -134,6 +138,20 @@ impl ClientBuilder {
         self
     }
 
+    /// Connects with TLS. A client certificate in `tls` logs its user in, unless [`login`](Self::login) is set.
+    pub fn tls(self, tls: Tls) -> Self {
+        self.connect(tls)
+    }
+
+    /// Logs in with a password. [`build`](Self::build) refuses to send a password without TLS.
+    pub fn login(mut self, user: impl Into<String>, password: impl Into<String>) -> Self {
+        self.login = Some(Login {
+            user: user.into(),
+            password: Password(password.into()),
+        });
+        self
+    }
+
     /// Sets a custom connector in place of TCP, as for a simulated network.
     pub fn connect(mut self, connect: impl Connect) -> Self {
         self.connect = Arc::new(connect);
@@ -159,6 +177,9 @@ impl ClientBuilder {
         if self.endpoints.is_empty() {
             return Err(Error::NoEndpoints);
         }
+        if self.login.is_some() && !self.connect.is_encrypted() {
+            return Err(Error::LoginWithoutTls);
+        }
         let entropy = match self.entropy {
             Some(entropy) => entropy,
             None => Box::new(SystemEntropy::new().ok_or(Error::NoEntropy)?),
@@ -173,7 +194,7 @@ impl ClientBuilder {
             retries: self.retries,
             handshake: Arc::new(Handshake {
                 clock: WriteClock::default(),
-                hello: hello(self.name, self.cluster),
+                hello: hello(self.name, self.cluster, self.login),
                 patience: self.connect_timeout,
             }),
             connect: self.connect,
@@ -182,12 +203,12 @@ impl ClientBuilder {
     }
 }
 
-fn hello(mut name: String, cluster: Option<ClusterId>) -> Hello {
+fn hello(mut name: String, cluster: Option<ClusterId>, login: Option<Login>) -> Hello {
     name.truncate(name.floor_char_boundary(CLIENT_NAME_LEN_MAX));
     Hello {
         versions: PROTOCOL_VERSIONS,
         cluster: cluster.map(|cluster| cluster.0.to_be_bytes().to_vec()),
         peer_kind: PeerKind::Client(name),
-        credentials: Vec::new(),
+        login,
     }
 }

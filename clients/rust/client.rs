@@ -9,7 +9,8 @@ use cartwheel_wire::message::client::{
     BucketCreate, BucketList, Cluster, ClusterDescription, Counters, CountersDescription, Hints,
     HintsDescription, Jobs, JobsChange, LayoutCancel, LayoutCommit, LayoutHistory, LayoutPlan,
     LayoutStage, MemberChange, PlannedLayout, Repair, RepairDescription, RepairNow, Ring,
-    RingDescription, StagedChange, Status, StatusDescription,
+    RingDescription, StagedChange, Status, StatusDescription, UserChange, UserDescription,
+    UserEdit, UserList,
 };
 use cartwheel_wire::node::NodeId;
 use cartwheel_wire::version::RequestId;
@@ -93,6 +94,24 @@ impl Client {
         change: JobChange,
     ) -> Result<JobsDescription, Error> {
         self.ask(&JobsChange { kind, change }).await
+    }
+
+    /// Lists all users; none in a cluster without TLS.
+    pub async fn users(&self) -> Result<Vec<UserDescription>, Error> {
+        self.ask(&UserList {}).await
+    }
+
+    /// Adds, changes or deletes a user, and returns all users. A majority of the members must be up.
+    pub async fn change_user(
+        &self,
+        name: &str,
+        change: UserEdit,
+    ) -> Result<Vec<UserDescription>, Error> {
+        self.ask(&UserChange {
+            name: name.to_owned(),
+            change,
+        })
+        .await
     }
 
     /// Returns the members and the owners of the partitions, as seen by the node that replies.

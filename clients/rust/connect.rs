@@ -10,6 +10,11 @@ use tokio::net::TcpStream;
 pub trait Connect: Send + Sync + 'static {
     /// Connects to an endpoint, as it was given to the builder.
     fn connect(&self, endpoint: &str) -> BoxFuture<'static, io::Result<Streams>>;
+
+    /// Whether the connections are fit to carry a password.
+    fn is_encrypted(&self) -> bool {
+        false
+    }
 }
 
 /// The two directions of a connection.
@@ -28,20 +33,24 @@ impl Connect for TcpConnect {
     fn connect(&self, endpoint: &str) -> BoxFuture<'static, io::Result<Streams>> {
         let endpoint = endpoint.to_owned();
         Box::pin(async move {
-            let stream = TcpStream::connect(endpoint).await?;
-            // Disable Nagle's algorithm, which could delay a small packet by 40 ms. The writer already combines queued
-            // frames into one write.
-            stream.set_nodelay(true)?;
-            // Disable lingering, or the kernel would keep sending the requests of a closed connection, and a write
-            // already retried on another node could arrive a minute later (decision 66).
-            stream.set_zero_linger()?;
-            let (read, write) = stream.into_split();
+            let (read, write) = tcp(endpoint).await?.into_split();
             Ok(Streams {
                 read: Box::new(read),
                 write: Box::new(write),
             })
         })
     }
+}
+
+pub(crate) async fn tcp(endpoint: String) -> io::Result<TcpStream> {
+    let stream = TcpStream::connect(endpoint).await?;
+    // Disable Nagle's algorithm, which could delay a small packet by 40 ms. The writer already combines queued
+    // frames into one write.
+    stream.set_nodelay(true)?;
+    // Disable lingering, or the kernel would keep sending the requests of a closed connection, and a write
+    // already retried on another node could arrive a minute later (decision 66).
+    stream.set_zero_linger()?;
+    Ok(stream)
 }
 
 #[cfg(test)]

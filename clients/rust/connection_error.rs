@@ -6,6 +6,7 @@ use std::time::Duration;
 use cartwheel_wire::message::client::RequestError;
 use cartwheel_wire::message::frame::{Flags, FrameError};
 use cartwheel_wire::message::{DecodeError, Kind};
+use tokio_rustls::rustls;
 
 /// Reason why the connection to an endpoint ended or could not be opened.
 #[derive(Debug, thiserror::Error)]
@@ -16,6 +17,12 @@ pub enum ConnectionError {
     Connect {
         /// The error of the operating system.
         source: io::Error,
+    },
+    /// The TLS handshake failed: one side does not trust the other's certificate, or the node has no TLS.
+    #[error("TLS handshake failed: {cause}")]
+    Tls {
+        /// The error of rustls.
+        cause: rustls::Error,
     },
     /// The connection or its handshake timed out.
     #[error("no connection and handshake within {after:?}")]
@@ -60,6 +67,18 @@ pub enum ConnectionError {
 }
 
 impl ConnectionError {
+    /// The TLS error that an IO error wraps, or else the IO error as `otherwise` wraps it.
+    pub(crate) fn of(source: io::Error, otherwise: fn(io::Error) -> Self) -> Self {
+        match source
+            .get_ref()
+            .and_then(|inner| inner.downcast_ref::<rustls::Error>())
+        {
+            Some(cause) => Self::Tls {
+                cause: cause.clone(),
+            },
+            None => otherwise(source),
+        }
+    }
     /// Whether the node has reached its connection limit.
     pub(crate) fn is_node_full(&self) -> bool {
         let full =

@@ -4,13 +4,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel_wire::message::client::{Delete as DeleteMessage, Deleted, QuorumOptions};
-use cartwheel_wire::version::RequestId;
+use cartwheel_wire::version::{RequestId, write_id};
 
 use crate::error::Error;
 use crate::object::{Context, Written};
 use crate::options::{awaited, write_options};
 use crate::shared::Target;
-use crate::write_id;
 
 /// A delete request. Await it, or call [`send`](Self::send).
 ///

@@ -59,10 +59,28 @@ pub enum Error {
         limit: u64,
     },
 
+    /// A key has siblings where one value was expected.
+    #[error(transparent)]
+    Conflict(#[from] crate::Conflict),
+    /// A value can't be encoded, or a stored value can't be decoded. The value was not written.
+    #[error("the value does not fit its type: {cause}")]
+    Codec {
+        /// The error of the codec.
+        cause: std::sync::Arc<dyn std::error::Error + Send + Sync>,
+    },
+    /// Too few owners of some partitions have replied to a listing.
+    #[error("the listing may lack the keys of {} partitions: too few of their owners replied", .partitions.len())]
+    IncompleteListing {
+        /// The partitions.
+        partitions: Vec<u16>,
+    },
     /// The builder has no endpoints.
     #[error("no endpoints: at least one is required")]
     NoEndpoints,
 
+    /// The builder has a login, but no TLS.
+    #[error("a password is sent only with TLS")]
+    LoginWithoutTls,
     /// The operating system provides no random numbers, which request ids need.
     #[error("the operating system provides no random numbers")]
     NoEntropy,
@@ -76,7 +94,7 @@ impl Error {
             | Self::Unreachable { attempts }
             | Self::TimedOut { attempts, .. }
             | Self::BadAnswer { attempts, .. } => attempts,
-            Self::RequestTooLong { .. } | Self::NoEndpoints | Self::NoEntropy => &[],
+            _ => &[],
         }
     }
 
@@ -95,10 +113,22 @@ impl Error {
             // The request is a read, or a write that was not applied, so its outcome is known.
             Self::Refused { refusal, .. } if refusal.leaves_the_outcome_open() => ErrorKind::Retry,
             Self::Refused { refusal, .. } => refusal.kind(),
+            Self::Unreachable { .. } if self.is_tls() => ErrorKind::NotAllowed,
             Self::Unreachable { .. } | Self::TimedOut { .. } | Self::NoEntropy => ErrorKind::Retry,
             Self::BadAnswer { .. } => ErrorKind::RetryElsewhere,
-            Self::RequestTooLong { .. } | Self::NoEndpoints => ErrorKind::FixRequest,
+            Self::IncompleteListing { .. } => ErrorKind::Retry,
+            Self::Conflict(_) => ErrorKind::Conflict,
+            Self::RequestTooLong { .. }
+            | Self::Codec { .. }
+            | Self::NoEndpoints
+            | Self::LoginWithoutTls => ErrorKind::FixRequest,
         }
+    }
+
+    /// Whether the last attempt ended in a failed TLS handshake ([`ConnectionError::Tls`]).
+    pub fn is_tls(&self) -> bool {
+        let cause = self.attempts().last().map(|last| &last.cause);
+        matches!(cause, Some(AttemptError::Connection(error)) if matches!(**error, ConnectionError::Tls { .. }))
     }
 
     /// The node's refusal, if a refusal ended the request.

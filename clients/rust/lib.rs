@@ -1,32 +1,14 @@
 //! Rust client of Cartwheel.
 //!
 //! ```no_run
-//! use cartwheel_client::{Client, Error};
-//!
-//! # async fn example() -> Result<(), Error> {
-//! let client = Client::builder()
-//!     .endpoints(["127.0.0.1:7400", "127.0.0.1:7410", "127.0.0.1:7420"])
-//!     .build()
-//!     .await?;
-//! let carts = client.bucket("default");
-//!
-//! carts.put("cart:1001", "milk").content_type("text/plain").await?;
-//!
-//! // Read, modify, write: the context (vector clock) names the values that the new value replaces.
-//! let cart = carts.get("cart:1001").await?;
-//! let items: Vec<&[u8]> = cart.values.iter().map(|value| &value.bytes[..]).collect();
-//! let all = [&items.join(&b","[..])[..], b",eggs"].concat();
-//! let written = carts.put("cart:1001", all).context(&cart.context).await?;
-//!
-//! carts.delete("cart:1001", &written.context).await?;
-//! # Ok(())
-//! # }
+#![doc = include_str!("examples/cart.rs")]
 //! ```
 //!
 //! # Features
 //!
 //! - Few connections carry many requests in flight, with replies in any order. A [`Client`] is cheap to
 //!   clone and meant to be shared.
+//! - TLS, and logins by password or certificate: [`ClientBuilder::tls`], [`ClientBuilder::login`].
 //! - Every request ends before its deadline, with a reply or a typed [`Error`].
 //! - After a broken connection, an overloaded node or a missing quorum, a request is retried within its
 //!   deadline, on another endpoint if there is one. Retries have the same request id, so that a write is
@@ -64,7 +46,7 @@
 //! # Left to the caller
 //!
 //! - *Siblings.* Values that no known write has replaced are returned together. Only the application can
-//!   merge them, also after [`RequestError::TooManySiblings`] and [`RequestError::RecordTooLarge`].
+//!   merge them: [`Typed::update`] takes the function that does.
 //!   The client never writes with a context whose values have not been read.
 //! - *Caching.* Every read is a request.
 //!
@@ -81,6 +63,7 @@ mod batch;
 mod bucket;
 mod builder;
 mod client;
+mod codec;
 mod connect;
 mod connection;
 mod connection_error;
@@ -105,8 +88,9 @@ mod route;
 mod settings;
 mod shared;
 mod time_limit;
+mod tls;
+mod typed;
 mod write_clock;
-mod write_id;
 
 pub use attempt::{Attempt, AttemptError};
 pub use batch::{DeleteBatch, DeleteItem, GetBatch, PutBatch, PutItem};
@@ -119,24 +103,48 @@ pub use delete::Delete;
 pub use error::Error;
 pub use get::Get;
 pub use list::{List, Page};
-pub use object::{Context, Object, Value, Written};
+pub use object::{Conflict, Context, Object, Value, Written};
 pub use put::Put;
 
+pub use bytes::Bytes;
 pub use cartwheel_wire::bucket::{Bucket as BucketPolicy, BucketDurability};
 pub use cartwheel_wire::counters::{
     CoordinatorCounters, OutcomeCounters, OverloadCounters, ReplicaCounters, RequestCounters,
     ScrubCounters, SiblingCounters,
 };
+pub use cartwheel_wire::counters::{LatencyCounters, RefusalCounters, RequestLatencies};
 pub use cartwheel_wire::entropy::Entropy;
 pub use cartwheel_wire::failure::PeerState;
+pub use cartwheel_wire::fixed_settings::SettingConflict;
 pub use cartwheel_wire::key::{BucketId, KeyHash, PartitionId};
+pub use cartwheel_wire::layout::{EpochRecord, MemberEvent, Phase, View};
+pub use cartwheel_wire::listing::CursorError;
+pub use cartwheel_wire::membership::MemberState;
 pub use cartwheel_wire::message::Message;
+pub use cartwheel_wire::message::client::{
+    ALL_BUCKETS, Grant, Password, Role, UserDescription, UserEdit,
+};
+pub use cartwheel_wire::message::client::{
+    ClockStatus, ClusterDescription, ClusterMember, ExtensionState, ExtensionStatus, MemberChange,
+    MemberShare, PlanWarning, PlannedLayout, RebuildStatus, Sibling, StagedChange,
+};
 pub use cartwheel_wire::message::client::{
     CountersDescription, ErrorKind, Explain, ExplainEvent, ExplainStep, HintsDescription,
     HintsForOwner, JobChange, JobDescription, JobKind, JobState, JobsDescription, Located,
     MemberDescription, PeerRepair, PeerStatus, RepairDescription, RequestError, RingDescription,
     ShardStatus, SliceProof, StatusDescription, TombstoneDescription, TombstoneWait,
 };
+pub use cartwheel_wire::message::frame::{Flags, FrameError};
+pub use cartwheel_wire::message::hello::VersionRange;
+pub use cartwheel_wire::message::{DecodeError, Kind};
 pub use cartwheel_wire::node::{ClusterId, NodeId, StoreId};
+pub use cartwheel_wire::quorum::NoQuorumKind;
 pub use cartwheel_wire::quorum::QuorumKind;
+pub use cartwheel_wire::store::DiskUsage;
 pub use cartwheel_wire::version::{Attributes, ConflictRule, ContextError, Dot, Origin, RequestId};
+pub use codec::{Codec, CodecError, Json};
+pub use futures::future::BoxFuture;
+pub use futures::stream::BoxStream;
+pub use tls::{Tls, TlsError};
+pub use tokio_rustls::rustls;
+pub use typed::{Typed, TypedObject, Updated};

@@ -5,6 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cartwheel_wire::limits::LIST_LIMIT_MAX;
 use cartwheel_wire::message::client::{List as ListMessage, Listed};
+use futures::TryStreamExt;
 use futures::stream::{BoxStream, StreamExt, try_unfold};
 
 use crate::error::Error;
@@ -80,6 +81,21 @@ impl List {
         let time = self.target.time(self.timeout);
         let listed = self.target.exchange().ask(&message, time).await?;
         Ok(listed.into())
+    }
+
+    /// Streams the keys of all pages. A page that may lack keys ends the stream with [`Error::IncompleteListing`].
+    pub fn keys(self) -> BoxStream<'static, Result<Bytes, Error>> {
+        let keys = try_unfold(self.pages(), |mut pages| async move {
+            match pages.try_next().await? {
+                Some(Page { incomplete, .. }) if !incomplete.is_empty() => {
+                    Err(Error::IncompleteListing {
+                        partitions: incomplete,
+                    })
+                }
+                page => Ok(page.map(|page| (futures::stream::iter(page.keys).map(Ok), pages))),
+            }
+        });
+        keys.try_flatten().boxed()
     }
 
     /// Streams all pages, each read when the stream is polled. An error ends the stream; to continue,

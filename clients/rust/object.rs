@@ -76,11 +76,26 @@ impl Object {
         self.values.is_empty()
     }
 
-    /// The value, if there is exactly one.
-    pub fn value(&self) -> Option<&Bytes> {
-        match &self.values[..] {
-            [value] => Some(&value.bytes),
-            _ => None,
+    /// The key's value; `None` if the key does not exist. Siblings are an error, so that a conflict can't be mistaken for
+    /// a missing key: merge [`values`](Self::values), or use [`Bucket::update`](crate::Bucket::update).
+    pub fn value(&self) -> Result<Option<&Bytes>, Conflict> {
+        Ok(Conflict::check(&self.values)?.map(|value| &value.bytes))
+    }
+}
+
+/// A key has siblings where one value was expected.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the key has {siblings} siblings: merge them, as `update` does")]
+pub struct Conflict {
+    /// The number of concurrent values.
+    pub siblings: usize,
+}
+
+impl Conflict {
+    pub(crate) fn check<T>(values: &[T]) -> Result<Option<&T>, Self> {
+        match values.len() {
+            0 | 1 => Ok(values.first()),
+            siblings => Err(Self { siblings }),
         }
     }
 }

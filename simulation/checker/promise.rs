@@ -49,6 +49,7 @@ impl<'a> Promise<'a> {
     pub(super) fn shows_stay(&self) -> bool {
         let meet = match self.policy.r {
             QuorumKind::Count(r) => 2 * r > self.policy.n && !self.has_fallbacks,
+            QuorumKind::Quorum | QuorumKind::All => !self.has_fallbacks,
             QuorumKind::Each => true,
             QuorumKind::Local => false,
         };

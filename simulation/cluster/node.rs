@@ -180,6 +180,7 @@ fn options(around: &Habitat, seed: u64, record_cache_bytes: u64) -> turmoil::Res
             clock: Arc::new(SimulatedClock::new(around.machine.clock.clone())),
             entropy: Arc::new(SeededEntropy::new(seed)),
             shards: Arc::new(LocalShards),
+            tls: None,
             store,
         },
         store: identity.store,

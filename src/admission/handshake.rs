@@ -49,6 +49,17 @@ pub fn is_shut_out(node: NodeId, layout: &Layout, members: &MemberList) -> bool 
         && !failpoints::is_planted(PlantedBug::AdmitTheLost)
 }
 
+/// Decodes the first frame of a connection.
+pub fn read_hello(first: &Frame) -> Result<Hello, RequestError> {
+    if first.kind != Hello::KIND || first.flags != Flags::REQUEST {
+        return Err(RequestError::HelloExpected);
+    }
+    decode(first.kind, &first.body).map_err(|error| RequestError::Malformed {
+        kind: first.kind.0,
+        cause: error.cause,
+    })
+}
+
 impl HandshakeCheck<'_> {
     /// Returns the sender of a valid `Hello` and the protocol version, or the error to reply with.
     pub fn check(
@@ -56,14 +67,7 @@ impl HandshakeCheck<'_> {
         first: &Frame,
         listener_kind: ListenerKind,
     ) -> Result<(PeerKind, u16), RequestError> {
-        if first.kind != Hello::KIND || first.flags != Flags::REQUEST {
-            return Err(RequestError::HelloExpected);
-        }
-        let hello = decode(first.kind, &first.body);
-        let hello: Hello = hello.map_err(|error| RequestError::Malformed {
-            kind: first.kind.0,
-            cause: error.cause,
-        })?;
+        let hello = read_hello(first)?;
         let (offered, supported) = (hello.versions, PROTOCOL_VERSIONS);
         let version = supported
             .negotiate(offered)
@@ -257,7 +261,7 @@ mod tests {
             versions: PROTOCOL_VERSIONS,
             cluster: cluster.map(<[u8]>::to_vec),
             peer_kind,
-            credentials: Vec::new(),
+            login: None,
         })
     }
 

@@ -14,5 +14,5 @@ pub use connections::{
 };
 pub use duplicate_node::{Admission, admission};
 pub use file_budget::{FileBudget, FileNeeds, TooFewFiles};
-pub use handshake::{HandshakeCheck, ListenerKind, is_shut_out};
+pub use handshake::{HandshakeCheck, ListenerKind, is_shut_out, read_hello};
 pub use notices::{Notices, Summary};

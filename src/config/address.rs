@@ -30,6 +30,25 @@ pub fn is_loopback_by_name(configured: &str, bound: &str) -> bool {
             .is_ok_and(|bound| bound.ip().is_loopback())
 }
 
+/// The host of host:port, without the brackets of an IPv6 address. The port may be missing.
+pub fn host_of(address: &str) -> &str {
+    match address.strip_prefix('[') {
+        Some(bracketed) => bracketed
+            .split_once(']')
+            .map_or(bracketed, |(host, _)| host),
+        None => address.rsplit_once(':').map_or(address, |(host, _)| host),
+    }
+}
+
+/// Whether an address is loopback, judged without DNS: any name but `localhost` could resolve to any address.
+pub(super) fn is_loopback(address: &str) -> bool {
+    let host = host_of(address);
+    host == "localhost"
+        || host
+            .parse::<std::net::IpAddr>()
+            .is_ok_and(|ip| ip.is_loopback())
+}
+
 fn is_port(text: &str) -> bool {
     let digits = text.bytes().all(|byte| byte.is_ascii_digit());
     digits && text.parse::<u16>().is_ok_and(|port| port > 0)

@@ -1,8 +1,9 @@
 //! Checks across several settings.
 
 use std::collections::BTreeSet;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 
+use super::address::is_loopback;
 use super::{Config, ConfigError};
 
 pub(super) fn check(config: &Config) -> Result<(), ConfigError> {
@@ -14,7 +15,8 @@ pub(super) fn check(config: &Config) -> Result<(), ConfigError> {
     check_own_addresses(config)?;
     check_specified(config)?;
     check_order(config)?;
-    if config.listen.insecure {
+    check_tls(config)?;
+    if config.listen.insecure || config.tls.is_on() {
         return Ok(());
     }
     check_loopback(config)
@@ -51,6 +53,24 @@ fn repeated(index: usize, name: &str, value: &str) -> ConfigError {
     let key = format!("cluster.members[{index}].{name}");
     let value = value.to_owned();
     ConfigError::Repeated { key, value }
+}
+
+/// Refuses a partial `[tls]` section, with which the node would serve plaintext against the operator's intent.
+fn check_tls(Config { tls, .. }: &Config) -> Result<(), ConfigError> {
+    let files = [
+        ("tls.ca", &tls.ca),
+        ("tls.certificate", &tls.certificate),
+        ("tls.key", &tls.key),
+    ];
+    match files.iter().find(|(_, path)| path.is_empty()) {
+        Some((key, _)) if files.iter().any(|(_, path)| !path.is_empty()) => {
+            Err(ConfigError::Missing {
+                key: (*key).to_owned(),
+                rule: super::Rule::Path,
+            })
+        }
+        _ => Ok(()),
+    }
 }
 
 fn check_order(config: &Config) -> Result<(), ConfigError> {
@@ -114,9 +134,11 @@ fn check_specified(config: &Config) -> Result<(), ConfigError> {
 
 /// Allows non-loopback addresses only with `listen.insecure`, also for other members: traffic is unencrypted.
 fn check_loopback(config: &Config) -> Result<(), ConfigError> {
+    let http = config.http_address().unwrap_or_default();
     let listened = [
         ("listen.client".to_owned(), config.client_address()),
         ("listen.bridge".to_owned(), config.bridge_address()),
+        ("listen.http".to_owned(), &*http),
     ];
     for (key, address) in public_addresses(config).chain(listened) {
         if !address.is_empty() && !is_loopback(address) {
@@ -125,12 +147,4 @@ fn check_loopback(config: &Config) -> Result<(), ConfigError> {
         }
     }
     Ok(())
-}
-
-/// Whether an address is loopback, judged without DNS: any name but `localhost` could resolve to any address.
-fn is_loopback(address: &str) -> bool {
-    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
-    let host = host.strip_prefix('[').unwrap_or(host);
-    let host = host.strip_suffix(']').unwrap_or(host);
-    host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
 }

@@ -9,7 +9,8 @@ const LIKENESS_MIN: f64 = 0.7;
 
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 pub enum ConfigError {
-    #[error("not TOML: {0}")]
+    // The parser's own text quotes the line, which may hold the secret.
+    #[error("not TOML: {}", .0.message())]
     Malformed(#[from] toml::de::Error),
     /// No setting has this name.
     #[error("unknown setting {key:?}{}; known settings: {}", nearest(.key, .known), names(.known))]
@@ -71,9 +72,16 @@ pub enum ConfigError {
         "{key} = {address:?} names no machine: give an address that others can reach; listen.client and listen.bridge may name all interfaces"
     )]
     Unspecified { key: String, address: String },
+    /// A setting names a file that can't be used.
+    #[error("{key} = {path:?}: {cause}")]
+    File {
+        key: String,
+        path: String,
+        cause: String,
+    },
     /// An address is not loopback, and `listen.insecure` is not set.
     #[error(
-        "{key} = {address:?} is not a loopback address: connections are neither encrypted nor authenticated; use 127.0.0.1, or pass --insecure (listen.insecure = true)"
+        "{key} = {address:?} is not a loopback address: connections are neither encrypted nor authenticated; use TLS (`cartwheel cluster init --tls`) or 127.0.0.1, or pass --insecure (listen.insecure = true)"
     )]
     NotLoopback { key: String, address: String },
 }
@@ -89,6 +97,7 @@ impl ConfigError {
             | Self::Repeated { key, .. }
             | Self::Extension { key, .. }
             | Self::Unspecified { key, .. }
+            | Self::File { key, .. }
             | Self::NotLoopback { key, .. } => Some(key),
             Self::Order { low_key, .. } => Some(low_key),
             Self::NoAddress { .. } => Some("node.id"),

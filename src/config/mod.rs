@@ -23,7 +23,7 @@ mod text_settings;
 
 use crate::node::NodeId;
 
-pub use address::{is_address, is_loopback_by_name, listed};
+pub use address::{host_of, is_address, is_loopback_by_name, listed};
 pub use error::ConfigError;
 pub use memory::{MemoryBudget, MemoryError, MemoryParts};
 pub use overlay::setting_from_text;
@@ -31,7 +31,7 @@ pub use rules::Rule;
 pub use sections::{
     ClusterSection, Config, CoordinationSection, FoundingMember, LinksSection, ListenSection,
     LwwSection, MemorySection, NodeSection, ReadFanout, RepairSection, RingSection, StorageKind,
-    StorageSection, SupervisionSection,
+    StorageSection, SupervisionSection, TlsSection,
 };
 pub use text_settings::settings_of_extension;
 
@@ -112,6 +112,28 @@ impl Config {
     /// The address to listen on for other nodes.
     pub fn bridge_address(&self) -> &str {
         or_else(&self.listen.bridge, self.public_bridge())
+    }
+
+    /// The address to listen on for HTTP; `None` if HTTP is off, or if no port is two above the port for clients.
+    pub fn http_address(&self) -> Option<String> {
+        match &*self.listen.http {
+            "off" => None,
+            "" => {
+                let client = self.client_address();
+                let (host, port) = client.rsplit_once(':')?;
+                // Nodes of one machine may differ only in their loopback addresses.
+                let host = if address::is_loopback(client) {
+                    host
+                } else {
+                    "127.0.0.1"
+                };
+                Some(format!(
+                    "{host}:{}",
+                    port.parse::<u16>().ok()?.checked_add(2)?
+                ))
+            }
+            address => Some(address.to_owned()),
+        }
     }
 }
 

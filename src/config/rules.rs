@@ -36,6 +36,9 @@ const MEMORY_BYTES_MAX: i64 = 1 << 40;
 /// The largest disk size, one pebibyte. A larger value is probably in the wrong unit.
 const DISK_BYTES_MAX: i64 = 1 << 50;
 
+/// The longest path or list of names: the `PATH_MAX` of Linux.
+const TEXT_LEN_MAX: usize = 4096;
+
 /// The rule for a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rule {
@@ -57,6 +60,8 @@ pub enum Rule {
     Address,
     /// host:port, or empty.
     AddressOrEmpty,
+    /// host:port, "off", or empty.
+    AddressOrOff,
     /// A comma-separated list of host:port.
     Addresses,
     /// One of these words.
@@ -69,7 +74,7 @@ pub enum Rule {
 }
 
 /// The rule of every setting, in the order of `default.toml`.
-pub(super) const RULES: [(&str, Rule); 45] = [
+pub(super) const RULES: [(&str, Rule); 51] = [
     ("node.id", Rule::Between(1, i64::MAX)),
     ("node.client", Rule::AddressOrEmpty),
     ("node.bridge", Rule::AddressOrEmpty),
@@ -80,11 +85,17 @@ pub(super) const RULES: [(&str, Rule); 45] = [
     ("node.shards", Rule::Between(0, SHARDS_MAX)),
     ("cluster.id", Rule::HexDigits),
     ("cluster.secret", Rule::Secret),
+    ("cluster.secret_file", Rule::Text(TEXT_LEN_MAX)),
     ("cluster.members", Rule::Members),
     ("ring.partitions", Rule::PowerOfTwo(1, 32_768)),
     ("listen.client", Rule::AddressOrEmpty),
     ("listen.bridge", Rule::AddressOrEmpty),
+    ("listen.http", Rule::AddressOrOff),
+    ("listen.http_hosts", Rule::Text(TEXT_LEN_MAX)),
     ("listen.insecure", Rule::Flag),
+    ("tls.ca", Rule::Text(TEXT_LEN_MAX)),
+    ("tls.certificate", Rule::Text(TEXT_LEN_MAX)),
+    ("tls.key", Rule::Text(TEXT_LEN_MAX)),
     (
         "clients.connections_max",
         Rule::Between(1, CONNECTIONS_CEILING),
@@ -171,6 +182,9 @@ impl Rule {
             (Self::Text(most), Value::String(text)) => text.len() <= most,
             (Self::Address, Value::String(text)) => is_address(text),
             (Self::AddressOrEmpty, Value::String(text)) => text.is_empty() || is_address(text),
+            (Self::AddressOrOff, Value::String(text)) => {
+                matches!(&**text, "" | "off") || is_address(text)
+            }
             (Self::Addresses, Value::String(text)) => listed(text).all(is_address),
             (Self::OneOf(words), Value::String(text)) => words.contains(&text.as_str()),
             (Self::Flag, Value::Boolean(_)) => true,
@@ -213,6 +227,9 @@ impl fmt::Display for Rule {
             }
             Self::AddressOrEmpty => {
                 out.write_str("an address as host:port or [IPv6]:port, or empty")
+            }
+            Self::AddressOrOff => {
+                out.write_str("an address as host:port or [IPv6]:port, off, or empty")
             }
             Self::Addresses => out.write_str(
                 "addresses as host:port or [IPv6]:port with commas between them, or empty",

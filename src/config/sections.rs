@@ -17,6 +17,7 @@ pub struct Config {
     pub cluster: ClusterSection,
     pub ring: RingSection,
     pub listen: ListenSection,
+    pub tls: TlsSection,
     pub clients: ClientsSection,
     pub coordination: CoordinationSection,
     pub links: LinksSection,
@@ -57,6 +58,8 @@ pub struct ClusterSection {
     /// The key with which causal contexts are signed.
     #[serde(deserialize_with = "hex::secret")]
     pub secret: ContextSecret,
+    /// The file from which the shell has read the secret, or empty.
+    pub secret_file: String,
     pub members: Vec<FoundingMember>,
 }
 
@@ -95,8 +98,27 @@ pub struct ListenSection {
     pub client: String,
     /// The listen address for other nodes; see [`Config::bridge_address`].
     pub bridge: String,
-    /// Whether addresses other than loopback are allowed.
+    /// The listen address for HTTP; see [`Config::http_address`].
+    pub http: String,
+    /// Further names under which the HTTP API is served without TLS, comma-separated.
+    pub http_hosts: String,
+    /// Whether addresses other than loopback are allowed without TLS.
     pub insecure: bool,
+}
+
+/// The paths of a node's PEM files: all three, or all empty.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct TlsSection {
+    pub ca: String,
+    pub certificate: String,
+    pub key: String,
+}
+
+impl TlsSection {
+    pub fn is_on(&self) -> bool {
+        !self.ca.is_empty()
+    }
 }
 
 /// The limits for clients.

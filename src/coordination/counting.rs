@@ -17,6 +17,16 @@ impl<C> Coordinator<C> {
                 Effect::Reply(_, outcome) => {
                     requests_of(kind, &mut counters.requests).count(outcome);
                     counters.slow += u64::from(waited > self.options.slow_after);
+                    match kind {
+                        Get::KIND => counters.latencies.get.count(waited),
+                        Put::KIND => counters.latencies.put.count(waited),
+                        Delete::KIND => counters.latencies.delete.count(waited),
+                        // The forwarding node counts the latency and the refusal of a forwarded request.
+                        _ => {}
+                    }
+                    if let (Err(error), Get::KIND | Put::KIND | Delete::KIND) = (outcome, kind) {
+                        counters.refusals.count(error.kind());
+                    }
                     // A forwarded read is counted by the node that coordinated the read.
                     if let Ok(ClientReply::Got(got)) = outcome {
                         counters.siblings.count(got.values.len());

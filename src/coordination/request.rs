@@ -67,7 +67,7 @@ impl KeyRequest {
         }
     }
 
-    fn kind(&self) -> Kind {
+    pub fn kind(&self) -> Kind {
         match self {
             Self::Get(_) => Get::KIND,
             Self::Put(_) => Put::KIND,

@@ -18,6 +18,8 @@ pub enum Cause {
         /// The names of the buckets with unavailable keys.
         buckets: Vec<String>,
     },
+    /// Too few members are up to change the layout or the metadata.
+    NoMajority { up: usize, required: usize },
     /// A node with data does not reply.
     Down { node: NodeId },
     /// A node replies to clients, but not to its peers.
@@ -68,6 +70,9 @@ impl Cause {
                     "{partitions} of {of_partitions} partitions have too few owners for the buckets: {buckets}"
                 )
             }
+            Self::NoMajority { up, required } => format!(
+                "layout, buckets and users can't change: {required} members are a majority, and {up} are up"
+            ),
             Self::Down { node } => format!("{node} is down"),
             Self::Unreachable { node, from } => {
                 let from: Vec<String> = from.iter().map(NodeId::to_string).collect();
@@ -118,6 +123,9 @@ impl Cause {
         match self {
             Self::NoQuorum { .. } => {
                 "Fix the other causes: requests for these keys fail, or miss stored values."
+            }
+            Self::NoMajority { .. } => {
+                "Start the members. If they are permanently lost, see `cartwheel cluster commit --help`."
             }
             Self::Down { .. } => {
                 "Start the node. If it is permanently lost, see `cartwheel cluster remove --help`."

@@ -8,7 +8,7 @@ use crate::message::client::{ClusterMember, ExtensionState, StatusDescription};
 use crate::store::DiskPressure;
 
 /// A shard that is silent for this long counts as blocked. Shards report every few ms, but may stall for seconds.
-const BLOCKED_MS: u64 = 10_000;
+pub const BLOCKED_MS: u64 = 10_000;
 
 /// The health problems of all members, ordered by node id.
 pub(super) fn causes(seen: &Observations<'_>) -> Vec<Cause> {
@@ -19,6 +19,17 @@ pub(super) fn causes(seen: &Observations<'_>) -> Vec<Cause> {
             Some(status) => causes.extend(of_running(seen, status)),
             None => causes.extend(of_absent(seen, member)),
         }
+    }
+    let members = &seen.ring.members;
+    let (up, required) = (
+        members
+            .iter()
+            .filter(|member| seen.is_up(member.node))
+            .count(),
+        members.len() / 2 + 1,
+    );
+    if up < required {
+        causes.push(Cause::NoMajority { up, required });
     }
     let paused = seen.cluster.paused_jobs.iter();
     causes.extend(paused.map(|kind| Cause::JobPaused { job: kind.name() }));

@@ -14,7 +14,10 @@ use std::fmt;
 use serde::Serialize;
 
 pub use cause::Cause;
+pub use diagnosis::BLOCKED_MS;
 pub use observations::Observations;
+pub use report::HealthReport;
+pub use stop::StopVerdict;
 
 /// The state of a cluster in one word.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -77,5 +80,7 @@ impl fmt::Display for Health {
     }
 }
 
+mod report;
+mod stop;
 #[cfg(test)]
 mod tests;

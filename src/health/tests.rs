@@ -1,11 +1,11 @@
-use super::{Cause, Health, Observations, Verdict};
+use super::{Cause, Health, Observations, StopVerdict, Verdict};
 use crate::bucket::Bucket;
 use crate::failure::PeerState;
 use crate::layout::{Phase, View};
 use crate::membership::MemberState;
 use crate::message::client::{
     ClockStatus, ClusterDescription, ClusterMember, ExtensionState, ExtensionStatus, JobKind,
-    PeerStatus, RebuildStatus, RingDescription, StatusDescription,
+    MemberDescription, PeerStatus, RebuildStatus, RingDescription, StatusDescription,
 };
 use crate::node::{NodeId, StoreId};
 use crate::store::DiskUsage;
@@ -42,7 +42,7 @@ impl World {
             ring: RingDescription {
                 epoch: VIEW.epoch,
                 partitions: u32::try_from(nodes).unwrap(),
-                members: Vec::new(),
+                members: (1..=nodes).map(described).collect(),
                 owners: (0..nodes).map(list).collect(),
             },
             bucket: Bucket::default_bucket(3),
@@ -69,17 +69,41 @@ impl World {
         });
     }
 
-    fn health(&self) -> Health {
-        Health::of(&Observations {
+    fn seen(&self) -> Observations<'_> {
+        Observations {
             cluster: &self.cluster,
             ring: &self.ring,
             buckets: std::slice::from_ref(&self.bucket),
             statuses: &self.statuses,
-        })
+        }
+    }
+
+    fn health(&self) -> Health {
+        Health::of(&self.seen())
+    }
+
+    fn stop(&self, node: u64) -> StopVerdict {
+        StopVerdict::of(&self.seen(), NodeId(node))
     }
 
     fn messages(&self) -> Vec<String> {
         self.health().causes.iter().map(Cause::message).collect()
+    }
+}
+
+fn described(node: u64) -> MemberDescription {
+    let ClusterMember {
+        node,
+        client,
+        bridge,
+        zone,
+        ..
+    } = member(node);
+    MemberDescription {
+        node,
+        client,
+        bridge,
+        zone,
     }
 }
 
@@ -258,4 +282,38 @@ fn a_wrong_clock_and_a_failed_extension_are_named_with_their_nodes() {
         "extension expiry of node-3 has failed: it panicked",
     ];
     assert_eq!(world.messages(), expected);
+}
+
+#[test]
+fn a_stop_is_safe_while_owners_alone_keep_every_quorum() {
+    assert!(World::of(3).stop(1).is_safe);
+    // Nodes 1 and 4 of six share no partition; fallbacks don't help nodes 2 and 3.
+    let one_down = World::of(6).without(&[1]);
+    assert_eq!(
+        [1, 2, 3, 4].map(|node| one_down.stop(node).is_safe),
+        [true, false, false, true]
+    );
+    assert!(one_down.stop(2).reasons[0].ends_with("node-1") && !one_down.stop(2).is_permanent);
+
+    let mut reconnecting = World::of(3);
+    reconnecting.cut(2, 3);
+    assert!(!reconnecting.stop(1).is_safe);
+
+    let mut single_copies = World::of(3);
+    single_copies.bucket = Bucket::default_bucket(1);
+    assert!(single_copies.stop(1).is_permanent);
+}
+
+#[test]
+fn a_stop_waits_for_a_rebuild_and_for_a_layout_change() {
+    let mut world = World::of(5);
+    world.bucket = Bucket::default_bucket(5);
+    world.statuses[1].rebuild = Some(RebuildStatus {
+        missing_slices: 1,
+        slices: 5,
+    });
+    assert_eq!(world.stop(1).reasons, ["node-2 rebuilds from node-1"]);
+    assert!(world.stop(2).is_safe);
+    world.cluster.view.phase = Phase::Copying;
+    assert!(!world.stop(2).is_safe);
 }

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::auth::Users;
 use crate::background::JobSettings;
 use crate::bucket::Bucket;
 
@@ -13,4 +14,5 @@ pub struct Metadata {
     pub buckets: Vec<Bucket>,
     /// Pauses and rate limits of background jobs.
     pub jobs: JobSettings,
+    pub users: Users,
 }

@@ -17,12 +17,12 @@ use crate::layout::paxos::{Ballot, Promise, Refused};
 use crate::layout::{Epoch, LayoutState};
 
 pub use cartwheel_wire::message::{
-    Access, DecodeError, Kind, Message, Path, Sender, TABLE, TableEntry, client, decode, encode,
-    encode_as, frame, hello, messagepack,
+    Access, DecodeError, Kind, Message, Path, Permission, Sender, TABLE, TableEntry, client,
+    decode, encode, encode_as, frame, hello, messagepack,
 };
 
 macro_rules! bind_for_nodes {
-    (clients $clients:tt nodes { $($number:literal $message:ty => $reply:ty: $sender:ident $path:ident $access:ident;)* }) => {
+    (clients $clients:tt nodes { $($number:literal $message:ty => $reply:ty: $sender:ident $path:ident $access:ident $permission:ident;)* }) => {
         $(impl Message for $message {
             const KIND: Kind = Kind($number);
             type Reply = $reply;

@@ -54,7 +54,7 @@ impl Zones {
         let is_left = |zone: &Places| !zone.without(self.lost).is_empty();
         let own = self.own.and(places);
         let sets = match kind {
-            QuorumKind::Count(_) => Vec::new(),
+            QuorumKind::Count(_) | QuorumKind::Quorum | QuorumKind::All => Vec::new(),
             QuorumKind::Local if is_left(&own) => vec![own],
             QuorumKind::Local => vec![places],
             QuorumKind::Each if failpoints::is_planted(PlantedBug::CountZonesTogether) => {

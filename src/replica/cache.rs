@@ -47,6 +47,10 @@ impl RecordCache {
         }
     }
 
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     /// Prefetches the entries of these keys into the CPU cache. Each stage is a short loop, so that the memory accesses
     /// of several keys overlap (Chen et al., "Improving Hash Join Performance through Prefetching", 2004).
     pub(super) fn prefetch<'a>(&self, keys: impl Iterator<Item = &'a StoredKey>) {

@@ -129,6 +129,11 @@ impl<A: Clone> Replica<A> {
         self.pipeline.unwritten()
     }
 
+    /// The memory of the record cache.
+    pub fn cached_bytes(&self) -> usize {
+        self.pipeline.cached_bytes()
+    }
+
     pub fn counters(&self) -> ReplicaCounters {
         let (counters, refused) = (self.policy.counters, self.pipeline.hints_refused());
         ReplicaCounters {

@@ -158,6 +158,10 @@ impl<A: Clone> Pipeline<A> {
         self.overlay.len()
     }
 
+    pub(super) fn cached_bytes(&self) -> usize {
+        self.cache.bytes()
+    }
+
     /// Whether the uncommitted records exceed the byte limit.
     pub(super) fn is_full(&self) -> bool {
         self.unwritten_bytes > UNWRITTEN_BYTES_MAX

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use crate::auth::Users;
 use crate::background::JobSettings;
 use crate::bucket::Bucket;
 use crate::key::{BucketId, KeyHash, PartitionId, shard_of};
@@ -72,6 +73,10 @@ impl Ring {
     /// The pauses and rate limits of background jobs.
     pub fn job_settings(&self) -> &JobSettings {
         &self.layout.state().epoch.metadata.jobs
+    }
+
+    pub fn users(&self) -> &Users {
+        &self.layout.state().epoch.metadata.users
     }
 
     /// Every bucket by name.

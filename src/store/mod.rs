@@ -15,6 +15,7 @@ mod hint_key;
 mod identity;
 mod range;
 mod sinks;
+mod stats;
 mod stored_key;
 mod unfinished;
 
@@ -32,6 +33,7 @@ pub use hint_key::{HintKey, hint_recorded, hint_value};
 pub use identity::{Identity, IdentityError, STORE_FORMAT};
 pub use range::{Range, RangeRead, successor};
 pub use sinks::Sinks;
+pub use stats::{CommitStats, StoreStats};
 pub use stored_key::{SliceId, StoredKey, StoredKeyError};
 pub use unfinished::{Delivery, Loaded, Unfinished};
 
@@ -141,6 +143,11 @@ pub trait ReplicaStore: Committer {
     /// The last sample of the disk usage, without waiting for the disk. `None` for a store without a disk.
     fn disk_usage(&self) -> Option<DiskUsage> {
         None
+    }
+
+    /// The store's internals, read from memory. All zero for a store without a disk.
+    fn stats(&self) -> StoreStats {
+        StoreStats::default()
     }
 
     /// Reads up to `limit` entries from `from` (inclusive) to `until` (exclusive), in key order. `scan` blocks the

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use crate::workspace;
 
 /// Each with the sentence why it may be there.
-const ALLOWED: [(&str, &str); 13] = [
+const ALLOWED: [(&str, &str); 14] = [
     ("cartwheel-wire", "the types that clients share"),
     (
         "bytes",
@@ -21,6 +21,10 @@ const ALLOWED: [(&str, &str); 13] = [
     (
         "rmp-serde",
         "message bodies are MessagePack, to and from bytes in memory",
+    ),
+    (
+        "schemars",
+        "schemas of the wire types, derived at compile time; only with the feature `schema`",
     ),
     ("serde", "messages and configuration derive their encoding"),
     (
@@ -68,7 +72,8 @@ fn the_client_depends_on_the_wire_types_alone() {
 /// So that the list above says what is, and not what once was.
 #[test]
 fn every_dependency_in_the_list_is_used_by_the_core() {
-    let actual = dependencies(&workspace::manifest("."));
+    let mut actual = dependencies(&workspace::manifest("."));
+    actual.extend(dependencies(&workspace::manifest("wire")));
     let gone: Vec<_> = ALLOWED
         .iter()
         .filter(|(name, _)| !actual.contains(*name))

@@ -18,7 +18,7 @@ const FORBIDDEN: [&str; 4] = [
 const SKIPS_UNKNOWN_ERRORS: &str = "message/client/error_kind.rs";
 
 /// What is written as JSON alone, whose fields have names.
-const JSON_ALONE: [&str; 2] = ["cli", "simulation/history/json.rs"];
+const JSON_ALONE: [&str; 3] = ["cli", "http", "simulation/history/json.rs"];
 
 #[test]
 fn no_message_or_stored_record_leaves_out_a_field() {

@@ -5,6 +5,12 @@ use crate::workspace;
 const SCENARIO: &str = "tests/simulation/first_scenario.rs";
 
 #[test]
+fn the_rust_program_of_the_readme_is_the_example() {
+    let example = workspace::read("clients/rust/examples/cart.rs");
+    assert!(workspace::read("README.md").contains(&format!("```rust\n{example}```\n")));
+}
+
+#[test]
 fn the_first_scenario_stands_in_contributing_as_it_is_run() {
     let scenario = workspace::read(SCENARIO);
     let shown = format!("```rust\n{scenario}```\n");

@@ -22,7 +22,7 @@ async fn all_is_well(cluster: &Cluster, client: &Client) {
         let bucket = client.bucket("default");
         bucket.put("key", "value").send().await.unwrap();
         let got = bucket.get("key").send().await.unwrap();
-        assert_eq!(got.value().unwrap(), b"value".as_slice());
+        assert_eq!(got.value().unwrap().unwrap(), b"value".as_slice());
         client.ring().await.unwrap();
         // A connection that is new goes through the door.
         once(cluster, 0).await.status().await.unwrap();

@@ -252,6 +252,7 @@ async fn start_node(
     };
     store.open(identity).unwrap();
     let runtime = Runtime {
+        tls: None,
         network,
         clock: Arc::new(clock),
         entropy: Arc::new(entropy),

@@ -434,7 +434,7 @@ fn an_extension_reads_writes_deletes_and_lists_as_a_client_does() {
         assert_eq!(client.ask(&Keep::Replace(key())).await.unwrap(), ["two"]);
         let bucket = client.bucket("default");
         let seen = bucket.get("cart").send().await.unwrap();
-        assert_eq!(seen.value().unwrap(), b"two".as_slice());
+        assert_eq!(seen.value().unwrap().unwrap(), b"two".as_slice());
         assert_eq!(client.ask(&Keep::List).await.unwrap(), ["cart"]);
         let left = client.ask(&Keep::Remove(key())).await.unwrap();
         assert_eq!(left, Vec::<String>::new());

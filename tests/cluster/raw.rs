@@ -131,7 +131,7 @@ pub fn hello(cluster: Option<u128>) -> Hello {
         versions: PROTOCOL_VERSIONS,
         cluster: cluster.map(|id| id.to_be_bytes().to_vec()),
         peer_kind: PeerKind::Client("raw".to_owned()),
-        credentials: Vec::new(),
+        login: None,
     }
 }
 

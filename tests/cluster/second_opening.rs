@@ -41,6 +41,6 @@ fn a_second_live_opening_reaches_no_quorum_and_the_first_is_not_disturbed() {
         let reader = cluster.client(&[1]).await.bucket("default");
         let read = reader.get("key").r(3).send().await.unwrap();
         assert_eq!(read.values.len(), 1);
-        assert_eq!(read.value().unwrap(), b"from the first".as_slice());
+        assert_eq!(read.value().unwrap().unwrap(), b"from the first".as_slice());
     });
 }

@@ -34,7 +34,10 @@ fn a_replica_that_panics_starts_again_with_all_that_was_acknowledged() {
         assert_eq!(cluster.nodes[0].supervision.restarts(), 2);
         for at in 0..50 {
             let object = bucket.get(format!("key {at}")).r(3).send().await.unwrap();
-            assert_eq!(object.value().unwrap(), format!("value {at}").as_bytes());
+            assert_eq!(
+                object.value().unwrap().unwrap(),
+                format!("value {at}").as_bytes()
+            );
             bucket
                 .put(format!("key {at}"), "again")
                 .context(object.context)

@@ -22,7 +22,10 @@ fn what_one_node_took_another_serves() {
         for at in 0..200 {
             let object = reader.get(format!("cart:{at}")).send().await.unwrap();
             assert_eq!(object.values.len(), 1);
-            assert_eq!(object.value().unwrap(), format!("value {at}").as_bytes());
+            assert_eq!(
+                object.value().unwrap().unwrap(),
+                format!("value {at}").as_bytes()
+            );
         }
     });
 }
@@ -54,7 +57,7 @@ fn concurrent_writers_leave_siblings_and_a_context_resolves_them() {
             .await
             .unwrap();
         assert_eq!(one.values.len(), 1);
-        assert_eq!(one.value().unwrap(), b"milk and eggs".as_slice());
+        assert_eq!(one.value().unwrap().unwrap(), b"milk and eggs".as_slice());
     });
 }
 
@@ -85,7 +88,7 @@ fn a_delete_removes_what_it_covers_and_nothing_else() {
         client.delete("cart", first.context).send().await.unwrap();
         let left = client.get("cart").send().await.unwrap();
         assert_eq!(left.values.len(), 1);
-        assert_eq!(left.value().unwrap(), b"eggs".as_slice());
+        assert_eq!(left.value().unwrap().unwrap(), b"eggs".as_slice());
         client.delete("cart", left.context).send().await.unwrap();
         assert!(client.get("cart").send().await.unwrap().is_absent());
     });

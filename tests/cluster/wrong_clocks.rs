@@ -46,7 +46,7 @@ fn a_node_whose_clock_is_off_refuses_last_writer_wins_writes_and_serves_all_else
         let right = cluster.client(&[1]).await.bucket("sessions");
         right.put("key", "value").send().await.unwrap();
         let object = wrong.bucket("sessions").get("key").send().await.unwrap();
-        assert_eq!(object.value().unwrap(), b"value".as_slice());
+        assert_eq!(object.value().unwrap().unwrap(), b"value".as_slice());
     });
 }
 

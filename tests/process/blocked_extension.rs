@@ -129,6 +129,6 @@ async fn a_node_whose_extension_blocks_serves_ends_when_it_is_told_to_and_keeps_
     let mut node = start(&config);
     let again = client(port).await;
     let cart = again.bucket("default").get("cart").send().await.unwrap();
-    assert_eq!(cart.value().unwrap(), b"milk".as_slice());
+    assert_eq!(cart.value().unwrap().unwrap(), b"milk".as_slice());
     terminate(&mut node).await;
 }

@@ -200,6 +200,8 @@ impl Run {
                         .unwrap_or_else(|error| panic!("{key} from {node}: {error}"));
                     let is_right = found
                         .value()
+                        .ok()
+                        .flatten()
                         .is_some_and(|found| *found == value(key, *number));
                     assert!(is_right, "{key} from {node}: {:?}", found.values);
                 }

@@ -119,7 +119,12 @@ async fn fill_by_puts(files: &Bucket) {
     );
     for key in (0..written).step_by(20).map(|key| key.to_string()) {
         let file = files.get(&key).r(3).await.unwrap();
-        assert!(file.value().is_some_and(|found| *found == value));
+        assert!(
+            file.value()
+                .ok()
+                .flatten()
+                .is_some_and(|found| *found == value)
+        );
         files.delete(&key, &file.context).w(3).await.unwrap();
     }
 }

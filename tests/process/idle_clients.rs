@@ -52,7 +52,16 @@ async fn idle_clients_leave_the_store_its_files() {
             .unwrap();
     }
     let new = cluster.client_of(2).await.bucket("default");
-    assert!(new.get("0").send().await.unwrap().value().is_some());
+    assert!(
+        new.get("0")
+            .send()
+            .await
+            .unwrap()
+            .value()
+            .ok()
+            .flatten()
+            .is_some()
+    );
     let logged = cluster.logged(2);
     assert!(logged.contains("limit=1024 before=512"), "{logged}");
     assert!(logged.contains("connection limit reached"), "{logged}");
@@ -76,7 +85,7 @@ async fn greeted(endpoint: &str) -> TcpStream {
         versions: PROTOCOL_VERSIONS,
         cluster: None,
         peer_kind: PeerKind::Client("idle".to_owned()),
-        credentials: Vec::new(),
+        login: None,
     };
     let mut bytes = BytesMut::new();
     let frame = Frame {

@@ -124,7 +124,11 @@ async fn a_new_node_takes_the_place_of_an_old_one_while_clients_write() {
         let bucket = cluster.client_of(node).await.bucket("default");
         for key in (0..written).map(|number| format!("key-{number}")) {
             let found = bucket.get(&key).await.unwrap();
-            assert_eq!(found.value().unwrap(), key.as_bytes(), "node {node}");
+            assert_eq!(
+                found.value().unwrap().unwrap(),
+                key.as_bytes(),
+                "node {node}"
+            );
         }
     }
 }

@@ -12,7 +12,7 @@ use std::sync::{Mutex, PoisonError};
 /// Below the range from which the system gives ports to outgoing connections.
 const FIRST: u16 = 20_000;
 const BLOCKS: u16 = 240;
-/// What one cluster may take: five nodes ten ports apart, two each.
+/// What one cluster may take: five nodes ten ports apart, three each.
 const BLOCK: u16 = 50;
 
 static TRIED: AtomicU16 = AtomicU16::new(0);
@@ -33,7 +33,7 @@ fn take(first: u16, nodes: u16) -> bool {
     let Some(claim) = listen(first + BLOCK - 1) else {
         return false;
     };
-    let mut ports = (0..nodes).flat_map(|node| [first + 10 * node, first + 10 * node + 1]);
+    let mut ports = (0..nodes).flat_map(|node| [0, 1, 2].map(|port| first + 10 * node + port));
     let are_free = ports.all(|port| listen(port).is_some());
     if are_free {
         let mut held = HELD.lock().unwrap_or_else(PoisonError::into_inner);

@@ -108,7 +108,11 @@ pub async fn assert_all_found(client: &Client, r: u8, keys: &[String]) {
         .buffer_unordered(WRITERS)
         .filter_map(async |(key, object)| {
             let object = object.unwrap_or_else(|error| panic!("{key}: {error}"));
-            let found = object.value().is_some_and(|value| *value == value_of(key));
+            let found = object
+                .value()
+                .ok()
+                .flatten()
+                .is_some_and(|value| *value == value_of(key));
             (!found).then(|| format!("{key}: {:?}", object.values))
         });
     let wrong: Vec<String> = wrong.collect().await;

@@ -20,7 +20,7 @@ async fn read_and_write(cluster: Cluster) -> ClientResult {
     assert!(cart.is_absent() && cart.from_fallbacks);
     client.bucket().put("cart", "milk").await?;
     let cart = carts.get("cart").await?;
-    assert!(cart.value().is_some() && cart.from_fallbacks);
+    assert!(cart.value().ok().flatten().is_some() && cart.from_fallbacks);
     Ok(())
 }
 

@@ -68,7 +68,10 @@ fn a_name_is_remembered_by_who_took_it_when_its_value_was_replaced() {
             cart.put("cart", "eggs").context(seen.context).await?;
             put(&cluster, 1).await?;
             let now = cart.get("cart").await?;
-            assert_eq!(now.value().map(|value| &value[..]), Some(&b"eggs"[..]));
+            assert_eq!(
+                now.value().ok().flatten().map(|value| &value[..]),
+                Some(&b"eggs"[..])
+            );
             Ok(())
         })
         .run();

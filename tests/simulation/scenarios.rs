@@ -61,7 +61,12 @@ async fn write_and_read(cluster: Cluster) -> cartwheel_simulation::ClientResult 
     let bucket = cluster.client().await.bucket();
     let written = bucket.put("cart", "milk").await?;
     let cart = bucket.get("cart").context(&written.context).await?;
-    if cart.value().is_none_or(|value| value != "milk") {
+    if cart
+        .value()
+        .ok()
+        .flatten()
+        .is_none_or(|value| value != "milk")
+    {
         cluster.fail(format!("the cart is {cart:?}"));
     }
     bucket.delete("cart", &cart.context).await?;
@@ -97,7 +102,7 @@ fn an_error_and_a_panic_of_a_client_fail_the_run() {
     );
     let panic = Simulation::from_seed(5).client("alice", |cluster| async move {
         let cart = cluster.client().await.bucket().get("cart").await?;
-        assert!(cart.value().is_some(), "the cart is empty");
+        assert!(cart.value().ok().flatten().is_some(), "the cart is empty");
         Ok(())
     });
     let report = panic.run();

@@ -3,10 +3,11 @@
 use derive_more::AddAssign;
 use serde::{Deserialize, Serialize};
 
-use super::{OutcomeCounters, SiblingCounters};
+use super::{OutcomeCounters, RefusalCounters, RequestLatencies, SiblingCounters};
 
 /// The counters of a node's coordinators.
 #[derive(AddAssign, Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct CoordinatorCounters {
     /// Requests by kind and outcome.
     pub requests: RequestCounters,
@@ -20,10 +21,13 @@ pub struct CoordinatorCounters {
     pub overloads: OverloadCounters,
     /// Records delivered by hinted handoff.
     pub handed_off: u64,
+    pub latencies: RequestLatencies,
+    pub refusals: RefusalCounters,
 }
 
 /// Single-key requests, by kind. Each item of a batch counts as one request.
 #[derive(AddAssign, Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RequestCounters {
     /// Gets that came to this node.
     pub get: OutcomeCounters,
@@ -37,6 +41,7 @@ pub struct RequestCounters {
 
 /// Backpressure refusals, by class: each class has its own limits.
 #[derive(AddAssign, Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct OverloadCounters {
     /// Requests refused because too many operations were in flight.
     pub client: u64,

@@ -9,13 +9,15 @@
 //! stats that every thread can read (`actors/shard/stats.rs`).
 
 mod coordinator;
+mod latencies;
 mod outcomes;
 mod replica;
 mod scrub;
 mod siblings;
 
 pub use coordinator::{CoordinatorCounters, OverloadCounters, RequestCounters};
-pub use outcomes::OutcomeCounters;
+pub use latencies::{LatencyCounters, RequestLatencies};
+pub use outcomes::{OutcomeCounters, RefusalCounters};
 pub use replica::ReplicaCounters;
 pub use scrub::ScrubCounters;
 pub use siblings::SiblingCounters;

@@ -3,10 +3,11 @@
 use derive_more::AddAssign;
 use serde::{Deserialize, Serialize};
 
-use crate::message::client::RequestError;
+use crate::message::client::{ErrorKind, RequestError};
 
 /// Replies to requests of one kind, by outcome.
 #[derive(AddAssign, Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct OutcomeCounters {
     /// Successful requests.
     pub ok: u64,
@@ -18,6 +19,31 @@ pub struct OutcomeCounters {
     pub timed_out: u64,
     /// Requests that failed because nodes or stores were unavailable: a retry may succeed.
     pub unavailable: u64,
+}
+
+/// Failed requests, by the [`ErrorKind`] of their error.
+#[derive(AddAssign, Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct RefusalCounters {
+    pub retry: u64,
+    pub retry_elsewhere: u64,
+    pub outcome_unknown: u64,
+    pub fix_request: u64,
+    pub conflict: u64,
+    pub not_allowed: u64,
+}
+
+impl RefusalCounters {
+    pub fn count(&mut self, kind: ErrorKind) {
+        *match kind {
+            ErrorKind::Retry => &mut self.retry,
+            ErrorKind::RetryElsewhere => &mut self.retry_elsewhere,
+            ErrorKind::OutcomeUnknown => &mut self.outcome_unknown,
+            ErrorKind::FixRequest => &mut self.fix_request,
+            ErrorKind::Conflict => &mut self.conflict,
+            ErrorKind::NotAllowed => &mut self.not_allowed,
+        } += 1;
+    }
 }
 
 impl OutcomeCounters {

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 /// The counters of a node's replicas.
 #[derive(AddAssign, Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ReplicaCounters {
     /// Records whose checksum was wrong.
     pub corrupt: u64,

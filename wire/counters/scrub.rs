@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 /// The contents of a store, counted by one pass of the scrub.
 #[derive(AddAssign, Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ScrubCounters {
     /// Records, tombstones included.
     pub records: u64,

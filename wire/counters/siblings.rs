@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 /// Successful reads by the number of their values: a histogram.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SiblingCounters {
     /// The number of reads in each histogram bucket. A read counts in the first bucket whose bound is at least its
     /// number of values. The last bucket has no bound.

@@ -6,6 +6,7 @@ use crate::node::NodeId;
 
 /// The commit of an epoch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct EpochRecord {
     pub epoch: u64,
     /// The time of the commit, in milliseconds since 1970, by the clock of the committing node.
@@ -19,6 +20,7 @@ pub struct EpochRecord {
 
 /// The effect of a commit on a member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum MemberEvent {
     /// The node became a member.
     Joined { node: NodeId },

@@ -91,8 +91,10 @@ impl TryFrom<u8> for Phase {
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct View {
     pub epoch: u64,
+    #[cfg_attr(feature = "schema", schemars(with = "u8"))]
     pub phase: Phase,
 }
 

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::client::Login;
 use crate::fixed_settings::FixedSettings;
 use crate::node::{IncarnationId, NodeId, StoreId};
 use crate::store::StoreAge;
@@ -39,9 +40,9 @@ pub struct Hello {
     #[serde(with = "serde_bytes")]
     pub cluster: Option<Vec<u8>>,
     pub peer_kind: PeerKind,
-    /// Reserved for authentication; empty today.
-    #[serde(with = "serde_bytes")]
-    pub credentials: Vec<u8>,
+    /// The user's name and password. Without a login, the sender's certificate names the user or the node.
+    #[serde(default)]
+    pub login: Option<Login>,
 }
 
 /// Sender of a handshake.

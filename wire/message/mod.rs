@@ -18,10 +18,11 @@ use hello::{Hello, Welcome};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use self::client::{UserChange, UserDescription, UserList};
 use crate::layout::EpochRecord;
 
 pub use codec::{DecodeError, decode, encode, encode_as};
-pub use table::{Access, Kind, Path, Sender, TABLE, TableEntry};
+pub use table::{Access, Kind, Path, Permission, Sender, TABLE, TableEntry};
 
 /// A request to the local node or a remote one.
 pub trait Message: Serialize + DeserializeOwned {
@@ -31,7 +32,7 @@ pub trait Message: Serialize + DeserializeOwned {
 }
 
 macro_rules! bind_for_clients {
-    (clients { $($number:literal $message:ty => $reply:ty: $sender:ident $path:ident $access:ident;)* } nodes $nodes:tt) => {
+    (clients { $($number:literal $message:ty => $reply:ty: $sender:ident $path:ident $access:ident $permission:ident;)* } nodes $nodes:tt) => {
         $(impl Message for $message {
             const KIND: Kind = Kind($number);
             type Reply = $reply;

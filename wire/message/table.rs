@@ -1,4 +1,4 @@
-//! Message table: number, reply, sender, path through a node, and access of each message.
+//! Message table: number, reply, sender, path through a node, access and permission of each message.
 //!
 //! One macro holds the rows of the table. This file turns the rows into data, and `mod.rs` binds the rows to the
 //! message types, so that message modules can use kinds without depending on each other.
@@ -14,63 +14,65 @@ macro_rules! with_messages {
     ($then:ident) => {
         $then! {
             clients {
-                1 Hello => Welcome: Anyone Handshake Read;
-                16 Get => Got: Client Hot Read;
-                17 Put => PutDone: Client Hot Write;
-                18 Delete => Deleted: Client Hot Write;
-                19 List => Listed: Client Cold Read;
-                20 GetBatch => Outcomes<Got>: Client Batch Read;
-                21 PutBatch => Outcomes<PutDone>: Client Batch Write;
-                22 DeleteBatch => Outcomes<Deleted>: Client Batch Write;
-                32 BucketCreate => BucketDescription: Client Cold Write;
-                33 BucketList => Vec<BucketDescription>: Client Cold Read;
-                34 Status => StatusDescription: Client Cold Read;
-                35 Ring => RingDescription: Client Cold Read;
-                36 Locate => Located: Client Cold Read;
-                37 Hints => HintsDescription: Client Cold Read;
-                38 Counters => CountersDescription: Client Cold Read;
-                39 Repair => RepairDescription: Client Cold Read;
-                40 Cluster => ClusterDescription: Client Cold Read;
-                41 LayoutPlan => PlannedLayout: Client Cold Read;
-                42 LayoutCommit => PlannedLayout: Client Cold Write;
-                43 LayoutStage => ClusterDescription: Client Cold Write;
-                44 LayoutHistory => Vec<EpochRecord>: Client Cold Read;
-                45 Jobs => JobsDescription: Client Cold Read;
-                46 Tombstone => TombstoneDescription: Client Cold Read;
-                47 Founding => FoundingDescription: Client Cold Read;
-                48 LayoutCancel => ClusterDescription: Client Cold Write;
-                49 RepairNow => RepairDescription: Client Cold Write;
-                50 MemberChange => ClusterDescription: Client Cold Write;
-                51 JobsChange => JobsDescription: Client Cold Write;
+                1 Hello => Welcome: Anyone Handshake Read Open;
+                16 Get => Got: Client Hot Read Read;
+                17 Put => PutDone: Client Hot Write Write;
+                18 Delete => Deleted: Client Hot Write Write;
+                19 List => Listed: Client Cold Read Read;
+                20 GetBatch => Outcomes<Got>: Client Batch Read Read;
+                21 PutBatch => Outcomes<PutDone>: Client Batch Write Write;
+                22 DeleteBatch => Outcomes<Deleted>: Client Batch Write Write;
+                32 BucketCreate => BucketDescription: Client Cold Write Admin;
+                33 BucketList => Vec<BucketDescription>: Client Cold Read Monitor;
+                34 Status => StatusDescription: Anyone Cold Read Monitor;
+                35 Ring => RingDescription: Client Cold Read Monitor;
+                36 Locate => Located: Client Cold Read Read;
+                37 Hints => HintsDescription: Anyone Cold Read Monitor;
+                38 Counters => CountersDescription: Anyone Cold Read Monitor;
+                39 Repair => RepairDescription: Anyone Cold Read Monitor;
+                40 Cluster => ClusterDescription: Client Cold Read Monitor;
+                41 LayoutPlan => PlannedLayout: Client Cold Read Admin;
+                42 LayoutCommit => PlannedLayout: Client Cold Write Admin;
+                43 LayoutStage => ClusterDescription: Client Cold Write Admin;
+                44 LayoutHistory => Vec<EpochRecord>: Client Cold Read Monitor;
+                45 Jobs => JobsDescription: Anyone Cold Read Monitor;
+                46 Tombstone => TombstoneDescription: Client Cold Read Read;
+                47 Founding => FoundingDescription: Client Cold Read Join;
+                48 LayoutCancel => ClusterDescription: Client Cold Write Admin;
+                49 RepairNow => RepairDescription: Anyone Cold Write Admin;
+                50 MemberChange => ClusterDescription: Client Cold Write Admin;
+                51 JobsChange => JobsDescription: Client Cold Write Admin;
+                52 UserList => Vec<UserDescription>: Client Cold Read Admin;
+                53 UserChange => Vec<UserDescription>: Client Cold Write Admin;
             }
             nodes {
-                64 ReplicaPut => ReplicaStored: Node Hot Write;
-                65 ReplicaGet => ReplicaGot: Node Hot Read;
-                66 Forward => Forwarded: Node Hot Write;
-                67 ReplicaList => ReplicaListed: Node Cold Read;
-                68 HintPull => HintsPulled: Node Cold Write;
-                69 TreeRoots => TreeRootsRead: Node Cold Read;
-                70 TreeChildren => TreeChildrenRead: Node Cold Read;
-                71 RecordsPull => RecordsPulled: Node Cold Read;
-                72 SliceClocksQuery => SliceClocksRead: Node Cold Read;
-                83 ClockQuery => ClockReading: Node Cold Read;
-                84 MembersPull => MembersPulled: Node Cold Read;
-                85 MembersPush => (): Node Cold Write;
-                86 LayoutPull => LayoutState: Node Cold Read;
-                87 LayoutPrepare => Result<Promise<Epoch>, Refused>: Node Cold Write;
-                88 LayoutAccept => Result<Ballot, Refused>: Node Cold Write;
-                89 LayoutPropose => Epoch: Node Cold Write;
-                90 LayoutPush => (): Node Cold Write;
-                91 LayoutRemove => ClusterDescription: Node Cold Write;
-                92 CancelVote => Option<LayoutState>: Node Cold Write;
-                93 ReadinessQuery => Readiness: Node Cold Read;
+                64 ReplicaPut => ReplicaStored: Node Hot Write Peer;
+                65 ReplicaGet => ReplicaGot: Node Hot Read Peer;
+                66 Forward => Forwarded: Node Hot Write Peer;
+                67 ReplicaList => ReplicaListed: Node Cold Read Peer;
+                68 HintPull => HintsPulled: Node Cold Write Peer;
+                69 TreeRoots => TreeRootsRead: Node Cold Read Peer;
+                70 TreeChildren => TreeChildrenRead: Node Cold Read Peer;
+                71 RecordsPull => RecordsPulled: Node Cold Read Peer;
+                72 SliceClocksQuery => SliceClocksRead: Node Cold Read Peer;
+                83 ClockQuery => ClockReading: Node Cold Read Peer;
+                84 MembersPull => MembersPulled: Node Cold Read Peer;
+                85 MembersPush => (): Node Cold Write Peer;
+                86 LayoutPull => LayoutState: Node Cold Read Peer;
+                87 LayoutPrepare => Result<Promise<Epoch>, Refused>: Node Cold Write Peer;
+                88 LayoutAccept => Result<Ballot, Refused>: Node Cold Write Peer;
+                89 LayoutPropose => Epoch: Node Cold Write Peer;
+                90 LayoutPush => (): Node Cold Write Peer;
+                91 LayoutRemove => ClusterDescription: Node Cold Write Peer;
+                92 CancelVote => Option<LayoutState>: Node Cold Write Peer;
+                93 ReadinessQuery => Readiness: Node Cold Read Peer;
             }
         }
     };
 }
 
 macro_rules! entries {
-    ($($group:ident { $($number:literal $message:ty => $reply:ty: $sender:ident $path:ident $access:ident;)* })*) => {
+    ($($group:ident { $($number:literal $message:ty => $reply:ty: $sender:ident $path:ident $access:ident $permission:ident;)* })*) => {
         /// Every message of this version, by its number.
         pub const TABLE: &[TableEntry] = &[$($(TableEntry {
             kind: Kind($number),
@@ -79,6 +81,7 @@ macro_rules! entries {
             sender: Sender::$sender,
             path: Path::$path,
             access: Access::$access,
+            permission: Permission::$permission,
         },)*)*];
     };
 }
@@ -167,6 +170,24 @@ pub enum Access {
     Write,
 }
 
+/// Who may send a message in a cluster with TLS, by any protocol. Without TLS, every client may send every message.
+///
+/// A role is needed on the bucket that the message names, or on all buckets if the message names none.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Permission {
+    /// The message logs its sender in.
+    Open,
+    /// Any user, even one without a role, and any node.
+    Monitor,
+    Read,
+    Write,
+    Admin,
+    /// A node that joins, or an admin.
+    Join,
+    /// A node, over the bridge.
+    Peer,
+}
+
 /// One row of the table.
 #[derive(Clone, Copy, Debug)]
 pub struct TableEntry {
@@ -181,6 +202,7 @@ pub struct TableEntry {
     pub path: Path,
     /// Effect on records.
     pub access: Access,
+    pub permission: Permission,
 }
 
 #[cfg(test)]

@@ -125,6 +125,20 @@ impl FromStr for QuorumKind {
     }
 }
 
+#[cfg(feature = "schema")]
+impl schemars::JsonSchema for QuorumKind {
+    fn schema_name() -> std::borrow::Cow<'static, str> {
+        "QuorumKind".into()
+    }
+
+    fn json_schema(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
+        schemars::json_schema!({ "anyOf": [
+            { "type": "integer", "minimum": 1, "maximum": N_MAX },
+            { "type": "string", "enum": ["one", "quorum", "all", "local", "each"] },
+        ] })
+    }
+}
+
 impl Serialize for QuorumKind {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self {
@@ -161,7 +175,9 @@ impl Visitor<'_> for Written {
     }
 
     fn visit_str<E: Error>(self, name: &str) -> Result<QuorumKind, E> {
-        QuorumKind::named(name).ok_or_else(|| E::invalid_value(Unexpected::Str(name), &self))
+        // A query string has numbers as text.
+        name.parse()
+            .map_err(|_| E::invalid_value(Unexpected::Str(name), &self))
     }
 }
 

@@ -21,6 +21,7 @@ const RESERVE_SHARE: u64 = 10;
 
 /// The size of a store, and the free space of its file system.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct DiskUsage {
     /// The bytes of tables and logs.
     pub data_bytes: u64,

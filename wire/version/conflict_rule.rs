@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 /// Treatment of concurrent values of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum ConflictRule {
     /// All concurrent values are kept as siblings until a client resolves them.

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 /// The random id under which a shard numbers its writes. A shard picks a new origin at every start, and whenever the
 /// shard may have lost a record that carries one of the shard's dots.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(transparent)]
 pub struct Origin(pub u64);
 
@@ -24,6 +25,7 @@ impl fmt::Display for Origin {
 
 /// The id of one write. No dot is ever issued twice.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Dot {
     /// The origin that issued the dot.
     pub origin: Origin,

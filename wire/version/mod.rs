@@ -7,6 +7,7 @@ mod dot;
 mod request;
 mod secret_digest;
 mod stamp;
+pub mod write_id;
 
 pub use attributes::Attributes;
 pub use conflict_rule::ConflictRule;

@@ -1,111 +1,239 @@
 //! `cartwheel cluster init`.
 
 use std::path::{Path, PathBuf, absolute};
-use std::{fs, io};
 
+use cartwheel::auth::Users;
+use cartwheel::config::{Config, host_of};
 use cartwheel::message::client::MemberDescription;
 use cartwheel::node::NodeId;
 use clap::{Args, ValueHint};
 
+use crate::certificates::{self, Authority, DAYS};
 use crate::configuration::Sources;
-use crate::endpoint::Endpoint;
+use crate::endpoint::{BadEndpoint, Endpoint};
 use crate::failure::Failure;
 use crate::files;
 use crate::node::members_as_toml;
 use crate::output::{self, Format};
+use crate::usage_error::UsageError;
+
+/// The value of `--tls` if the flag is given; `CARTWHEEL_TLS` in the environment does not count.
+const FLAG_GIVEN: &str = "-";
+
+const PORT: u16 = 7400;
+
+/// The directory of the stores, if the nodes run on other machines.
+const SYSTEM_DATA: &str = "/var/lib/cartwheel";
+
+const TLS_SECTION: &str =
+    "[tls]\nca = \"ca.crt\"\ncertificate = \"node.crt\"\nkey = \"node.key\"\n\n";
 
 #[derive(Debug, Args)]
 pub struct Init {
-    /// Client address of each founding member, as HOST:PORT. Nodes talk to each other on PORT + 1
-    #[arg(required = true, value_name = "ADDRESS", value_delimiter = ',')]
+    /// Each founding member, as HOST or HOST:PORT. Clients use PORT (7400), nodes PORT + 1, and HTTP PORT + 2
+    #[arg(required = true, value_name = "HOST", value_delimiter = ',', value_parser = endpoint)]
     members: Vec<Endpoint>,
-    /// Directory for the files node-1.toml, node-2.toml and so on, and for the data of the nodes
+    /// Use TLS and users: write a CA, a directory for each node, and the certificate of the user `admin`
+    // The id and type are those of the inherited `--tls DIR`, which this flag replaces.
+    #[arg(long, num_args = 0, default_missing_value = FLAG_GIVEN)]
+    tls: Option<PathBuf>,
+    /// A further host name for the certificates of all nodes, such as that of a load balancer; may be repeated
+    #[arg(long = "name", value_name = "HOST", requires = "tls")]
+    names: Vec<String>,
+    /// Directory for the files
     #[arg(long, default_value = ".", value_hint = ValueHint::DirPath)]
     dir: PathBuf,
-    /// Allow addresses other than loopback, although traffic is not encrypted
+    /// Directory of the stores, on each node's machine [default: /var/lib/cartwheel with --tls, else --dir]
+    #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
+    data: Option<PathBuf>,
+    /// Allow addresses other than loopback without TLS, although anyone who reaches them is an admin
     #[arg(long)]
     insecure: bool,
 }
 
+/// The configuration of one founding member.
+struct Founder {
+    member: MemberDescription,
+    path: PathBuf,
+    text: String,
+}
+
 impl Init {
     pub fn run(self, format: Option<Format>) -> Result<(), Failure> {
+        let data = self.data.clone().unwrap_or_else(|| {
+            if self.is_secure() {
+                SYSTEM_DATA.into()
+            } else {
+                self.dir.clone()
+            }
+        });
         // Use an absolute path, so that a node started from another working directory finds the same store.
-        let data = absolute(&self.dir).map_err(|cause| not_created(&self.dir, cause))?;
-        let files = self.files(&data);
-        files
-            .iter()
-            .try_for_each(|(path, text)| check(path, text))?;
-        fs::create_dir_all(&self.dir).map_err(|cause| not_created(&self.dir, cause))?;
-        for (path, text) in &files {
-            files::replace(path, text).map_err(|cause| not_created(path, cause))?;
+        let data = absolute(&data).map_err(|cause| Failure::File {
+            action: "use",
+            path: data,
+            cause,
+        })?;
+        let secret = format!("{:032x}", rand::random::<u128>());
+        let founders = self.founders(&data, &secret);
+        let configs = founders.iter().map(|founder| founder.check(&secret));
+        check_ports(&configs.collect::<Result<Vec<_>, _>>()?)?;
+        if self.is_secure() {
+            self.write_secrets(&founders, &secret)?;
         }
-        let paths: Vec<_> = files
+        for Founder { path, text, .. } in &founders {
+            let name = path.file_name().unwrap_or_default().to_string_lossy();
+            certificates::write(&path.with_file_name(""), &[(&name, text)])?;
+        }
+        let paths: Vec<_> = founders
             .iter()
-            .map(|(path, _)| path.display().to_string())
+            .map(|founder| founder.path.display().to_string())
             .collect();
-        Ok(output::show(format, &paths, |paths| as_text(paths))?)
+        Ok(output::show(format, &paths, |_| self.as_text(&founders))?)
     }
 
-    fn files(&self, data: &Path) -> Vec<(PathBuf, String)> {
-        let members: Vec<_> = (1..).zip(&self.members).map(member).collect();
-        let [id, secret] = rand::random::<[u128; 2]>();
-        let (insecure, listed) = (self.insecure, members_as_toml(&members));
-        let shared = format!(
-            "[listen]\ninsecure = {insecure}\n\n[cluster]\nid = \"{id:032x}\"\nsecret = \"{secret:032x}\"\n{listed}"
-        );
-        let file = |MemberDescription { node, .. }| {
-            let data = data.join(node.to_string());
-            let text = format!("[node]\nid = {}\ndata_dir = {data:?}\n\n{shared}", node.0);
-            (self.dir.join(format!("{node}.toml")), text)
-        };
-        members.into_iter().map(file).collect()
+    fn is_secure(&self) -> bool {
+        self.tls.as_deref() == Some(Path::new(FLAG_GIVEN))
     }
+
+    fn founders(&self, data: &Path, secret: &str) -> Vec<Founder> {
+        let members: Vec<_> = (1..).zip(&self.members).map(member).collect();
+        let (id, listed) = (rand::random::<u128>(), members_as_toml(&members));
+        let founder = |member: MemberDescription| {
+            let (node, listen) = (member.node, self.listen(&member));
+            let (path, tls, secret) = match self.is_secure() {
+                true => (
+                    format!("{node}/cartwheel.toml"),
+                    TLS_SECTION,
+                    "secret_file = \"cluster.secret\"".to_owned(),
+                ),
+                false => (format!("{node}.toml"), "", format!("secret = \"{secret}\"")),
+            };
+            let own = format!(
+                "[node]\nid = {}\ndata_dir = {:?}\n\n",
+                node.0,
+                data.join(node.to_string())
+            );
+            let text =
+                format!("{own}{listen}{tls}[cluster]\nid = \"{id:032x}\"\n{secret}\n{listed}");
+            Founder {
+                member,
+                path: self.dir.join(path),
+                text,
+            }
+        };
+        members.into_iter().map(founder).collect()
+    }
+
+    /// With TLS a node listens on all interfaces: its own name may resolve to loopback, or to a NAT's address.
+    fn listen(&self, member: &MemberDescription) -> String {
+        let (host, port) = (host_of(&member.client), port_of(&member.client));
+        let all = match host.parse::<std::net::IpAddr>() {
+            _ if !self.is_secure() => return format!("[listen]\ninsecure = {}\n\n", self.insecure),
+            Ok(address) if address.is_loopback() => return String::new(),
+            Err(_) if host == "localhost" => return String::new(),
+            Ok(address) if address.is_ipv6() => "[::]",
+            _ => "0.0.0.0",
+        };
+        format!(
+            "[listen]\nclient = \"{all}:{port}\"\nbridge = \"{all}:{}\"\nhttp = \"{all}:{}\"\n\n",
+            port + 1,
+            port + 2
+        )
+    }
+
+    fn write_secrets(&self, founders: &[Founder], secret: &str) -> Result<(), Failure> {
+        let admin = self.dir.join(Users::FIRST);
+        files::refuse_existing(&admin.join("client.key"))?;
+        let authority = Authority::create(&self.dir.join("ca"))?;
+        authority.sign_client(Users::FIRST, DAYS, &admin)?;
+        for Founder { member, path, .. } in founders {
+            let hosts = [&[host_of(&member.client).to_owned()], &self.names[..]].concat();
+            let directory = path.with_file_name("");
+            authority.sign_node(member.node, &hosts, DAYS, &directory)?;
+            certificates::write(&directory, &[("cluster.secret", &format!("{secret}\n"))])?;
+        }
+        Ok(())
+    }
+
+    fn as_text(&self, founders: &[Founder]) -> String {
+        let (flag, once) = match founders {
+            [_] => (" --bootstrap", ", with --bootstrap the first time only"),
+            _ => ("", ""),
+        };
+        let start = |founder: &Founder| {
+            format!(
+                "\n  cartwheel serve --config {}{flag}",
+                founder.path.display()
+            )
+        };
+        let starts: String = founders.iter().map(start).collect();
+        if !self.is_secure() {
+            return format!(
+                "These files hold the secret of the new cluster. Start each node on its machine{once}:{starts}"
+            );
+        }
+        let endpoints: Vec<&str> = self.members.iter().map(Endpoint::as_str).collect();
+        let [ca, admin] = ["ca", Users::FIRST]
+            .map(|name| self.dir.join(name))
+            .map(|path| absolute(&path).unwrap_or(path));
+        format!(
+            "Copy each node's directory to its machine, and start the node there{once}:{starts}\nThen, as the user \
+             admin:\n  export CARTWHEEL_TLS={} CARTWHEEL_ENDPOINTS={}\n  cartwheel health\nKeep {} off the nodes: its \
+             key signs any node or user.",
+            admin.display(),
+            endpoints.join(","),
+            ca.display()
+        )
+    }
+}
+
+impl Founder {
+    fn check(&self, secret: &str) -> Result<Config, Failure> {
+        files::refuse_existing(&self.path)?;
+        let mut sources = Sources::default();
+        sources.text(&self.path, &self.text)?;
+        // The file of the secret does not exist yet.
+        sources.setting("init", "cluster.secret_file", "")?;
+        sources.setting("init", "cluster.secret", secret)?;
+        Ok(sources.load()?)
+    }
+}
+
+/// Refuses nodes of one host whose HTTP port is another node's port. Validation has compared the other ports.
+fn check_ports(configs: &[Config]) -> Result<(), UsageError> {
+    for client in configs.iter().map(Config::public_client) {
+        let is_http = |other: &&str| {
+            host_of(other) == host_of(client) && port_of(other) == port_of(client) + 2
+        };
+        if let Some(address) = configs.iter().map(Config::public_client).find(is_http) {
+            return Err(UsageError::PortsOverlap {
+                address: address.to_owned(),
+            });
+        }
+    }
+    Ok(())
+}
+
+fn endpoint(text: &str) -> Result<Endpoint, BadEndpoint> {
+    text.parse()
+        .or_else(|error| format!("{text}:{PORT}").parse().map_err(|_| error))
+}
+
+fn port_of(address: &str) -> u32 {
+    address
+        .rsplit_once(':')
+        .and_then(|(_, port)| port.parse().ok())
+        .unwrap_or_default()
 }
 
 fn member((id, client): (u64, &Endpoint)) -> MemberDescription {
-    let (host, port) = client.as_str().rsplit_once(':').unwrap_or_default();
-    // `check` refuses a port over 65535.
-    let next = port.parse::<u32>().unwrap_or_default() + 1;
+    let (host, _) = client.as_str().rsplit_once(':').unwrap_or_default();
+    // Validation refuses a port over 65535.
+    let bridge = format!("{host}:{}", port_of(client.as_str()) + 1);
     MemberDescription {
         node: NodeId(id),
         client: client.to_string(),
-        bridge: format!("{host}:{next}"),
+        bridge,
         zone: String::new(),
     }
-}
-
-/// Refuses an invalid configuration, and refuses to replace a file, which may hold the only copy of a secret.
-fn check(path: &Path, text: &str) -> Result<(), Failure> {
-    if path.exists() {
-        let cause = io::Error::other("it exists: remove it, or name another --dir");
-        return Err(not_created(path, cause));
-    }
-    let mut sources = Sources::default();
-    sources.text(path, text)?;
-    Ok(sources.load().map(drop)?)
-}
-
-fn not_created(path: &Path, cause: io::Error) -> Failure {
-    let (action, path) = ("create", path.to_owned());
-    Failure::File {
-        action,
-        path,
-        cause,
-    }
-}
-
-fn as_text(paths: &[String]) -> String {
-    if let [path] = paths {
-        return format!(
-            "This file holds the secret of the new cluster. Start its node, with --bootstrap the first time \
-             only:\n  cartwheel serve --config {path} --bootstrap"
-        );
-    }
-    let commands = paths
-        .iter()
-        .map(|path| format!("\n  cartwheel serve --config {path}"));
-    let commands: String = commands.collect();
-    format!(
-        "These files hold the secret of the new cluster. Start each node on its machine:{commands}"
-    )
 }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use cartwheel_wire::message::client::{
     Delete, DeleteBatch as DeleteBatchMessage, Deleted, QuorumOptions, RequestError,
 };
-use cartwheel_wire::version::RequestId;
+use cartwheel_wire::version::{RequestId, write_id};
 
 use super::Item;
 use crate::attempts::Effect;
@@ -16,7 +16,6 @@ use crate::options::{awaited, write_options};
 use crate::restamping::Stamped;
 use crate::shared::Target;
 use crate::write_clock::WriteClock;
-use crate::write_id;
 
 /// A batch of deletes. Each delete has its own outcome; outcomes are in the order of the items.
 #[derive(Clone, Debug)]

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use cartwheel_wire::message::client::{
     Put, PutBatch as PutBatchMessage, PutDone, QuorumOptions, RequestError,
 };
-use cartwheel_wire::version::{Attributes, RequestId};
+use cartwheel_wire::version::{Attributes, RequestId, write_id};
 
 use super::Item;
 use crate::attempts::Effect;
@@ -17,7 +17,6 @@ use crate::put::boxed;
 use crate::restamping::Stamped;
 use crate::shared::Target;
 use crate::write_clock::WriteClock;
-use crate::write_id;
 
 /// A batch of puts. Each put has its own outcome; outcomes are in the order of the items.
 #[derive(Clone, Debug)]

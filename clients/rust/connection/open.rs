@@ -56,8 +56,14 @@ impl Handshake {
         endpoint: &str,
     ) -> Result<Opened, ConnectionError> {
         let connected = connect.connect(endpoint).await;
-        let mut streams = connected.map_err(|source| ConnectionError::Connect { source })?;
-        let written = streams.write.write_all(&self.frame()).await;
+        let mut streams = connected.map_err(|source| {
+            ConnectionError::of(source, |source| ConnectionError::Connect { source })
+        })?;
+        let written = streams
+            .write
+            .write_all(&self.frame())
+            .await
+            .and(streams.write.flush().await);
         written.map_err(|source| ConnectionError::Broken { source })?;
         let mut rest = BytesMut::new();
         let frame = first_frame(&mut streams, &mut rest).await?;
@@ -113,7 +119,11 @@ async fn first_frame(
         match streams.read.read_buf(buffer).await {
             Ok(0) => return Err(ConnectionError::Closed { unread }),
             Ok(_) => {}
-            Err(source) => return Err(ConnectionError::Broken { source }),
+            Err(source) => {
+                return Err(ConnectionError::of(source, |source| {
+                    ConnectionError::Broken { source }
+                }));
+            }
         }
     }
 }

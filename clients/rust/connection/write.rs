@@ -52,6 +52,8 @@ impl Connection {
                 weight += outbox_weight(&frame.body) as usize;
             }
             stream.write_all(buffer).await?;
+            // TLS keeps the bytes that the socket does not take at once.
+            stream.flush().await?;
             buffer.clear();
             self.outbox_bytes.add_permits(weight);
         }

@@ -45,9 +45,9 @@ async fn each_item_has_its_own_outcome_in_order() {
     let [a, b, c] = &outcomes[..] else {
         panic!("{outcomes:?}")
     };
-    assert_eq!(a.as_ref().unwrap().value().unwrap(), "A");
+    assert_eq!(a.as_ref().unwrap().value().unwrap().unwrap(), "A");
     assert!(matches!(b, Err(Error::Refused { refusal: found, .. }) if *found == refusal));
-    assert_eq!(c.as_ref().unwrap().value().unwrap(), "C");
+    assert_eq!(c.as_ref().unwrap().value().unwrap().unwrap(), "C");
 }
 
 #[tokio::test]

@@ -38,7 +38,7 @@ async fn a_late_reply_to_a_timed_out_call_is_dropped() {
         session.answer(&next, &found("next")).await;
     };
     let (object, ()) = join(bucket.get("next").send(), script).await;
-    assert_eq!(object.unwrap().value().unwrap(), "next");
+    assert_eq!(object.unwrap().value().unwrap().unwrap(), "next");
 }
 
 #[tokio::test]
@@ -83,7 +83,7 @@ async fn requests_to_a_silent_node_are_retried_on_another() {
         assert!(session.next_or_end().await.is_none(), "it was closed");
     };
     let (object, ()) = join(bucket.get("key").send(), script).await;
-    assert_eq!(object.unwrap().value().unwrap(), "value");
+    assert_eq!(object.unwrap().value().unwrap().unwrap(), "value");
 }
 
 #[tokio::test]

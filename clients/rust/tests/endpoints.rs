@@ -104,7 +104,7 @@ async fn requests_go_to_the_other_node_until_a_lost_one_is_back() {
             kept.answer(&question, &found("kept")).await;
         };
         let (object, ()) = join(bucket.get([key]).send(), script).await;
-        assert_eq!(object.unwrap().value().unwrap(), "kept");
+        assert_eq!(object.unwrap().value().unwrap().unwrap(), "kept");
     }
     let mut back = one.accept().await;
     let reads = join_all((0..8).map(|key| bucket.get([key]).send()));
@@ -201,5 +201,8 @@ async fn a_connection_closed_by_a_full_node_is_reopened_by_the_next_request() {
     };
     let bucket = client.bucket("default");
     let (object, ()) = join(bucket.get("key").send(), script).await;
-    assert_eq!(object.unwrap().value(), Some(&Bytes::from("value")));
+    assert_eq!(
+        object.unwrap().value().ok().flatten(),
+        Some(&Bytes::from("value"))
+    );
 }

@@ -101,7 +101,7 @@ async fn node_of(zone: &'static str) -> turmoil::Result {
 async fn expect_only(zone: &str, client: &Client) -> turmoil::Result {
     for _ in 0..10 {
         let found = client.bucket("default").get("cart").await?;
-        assert_eq!(found.value().unwrap(), zone.as_bytes());
+        assert_eq!(found.value().unwrap().unwrap(), zone.as_bytes());
     }
     Ok(())
 }

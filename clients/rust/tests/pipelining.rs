@@ -22,7 +22,7 @@ async fn replies_reach_their_calls_in_any_order() {
     };
     let (objects, ()) = tokio::join!(reads, script);
     for (key, object) in objects.into_iter().enumerate() {
-        let value = object.unwrap().value().cloned().unwrap();
+        let value = object.unwrap().value().ok().flatten().cloned().unwrap();
         assert_eq!(value, format!("key {key}"));
     }
 }
@@ -60,7 +60,7 @@ async fn a_cancelled_request_returns_its_credit() {
         session.answer(&second, &found("second")).await;
     };
     let (object, ()) = tokio::join!(bucket.get("second").send(), script);
-    assert_eq!(object.unwrap().value().unwrap(), "second");
+    assert_eq!(object.unwrap().value().unwrap().unwrap(), "second");
 }
 
 #[tokio::test]

@@ -82,7 +82,7 @@ async fn a_get_with_all_options() {
     };
     assert_eq!(get.options, expected);
     let object = object.unwrap();
-    assert_eq!(object.value().unwrap(), "value");
+    assert_eq!(object.value().unwrap().unwrap(), "value");
     assert_eq!(object.context.as_bytes(), b"context");
     assert_eq!(object.explain, Some(explain()));
 }
@@ -100,7 +100,10 @@ async fn a_key_without_values_is_absent_and_one_with_two_has_no_single_value() {
     two.values.extend(found("other").values);
     let (_, siblings): (Get, _) = exchange(ask, &two).await;
     let siblings = siblings.unwrap();
-    assert_eq!((siblings.value(), siblings.values.len()), (None, 2));
+    assert_eq!(
+        siblings.value(),
+        Err(cartwheel_client::Conflict { siblings: 2 })
+    );
 }
 
 #[tokio::test]

@@ -78,7 +78,11 @@ fn run(seed: u64) -> Vec<String> {
                 _ => {}
             }
             let object = client.bucket("default").get(format!("key {key}")).await?;
-            let line = format!("{:?} {:?}", turmoil::elapsed(), object.value());
+            let line = format!(
+                "{:?} {:?}",
+                turmoil::elapsed(),
+                object.value().ok().flatten()
+            );
             log.borrow_mut().push(line);
         }
         Ok(())

@@ -237,7 +237,7 @@ fn a_range_with_too_few_replies_is_left_to_the_next_page() {
         }
     };
     assert_eq!(now.since(Moment::default()), LIST_PAGE_TIME);
-    assert_eq!(listed.incomplete, []);
+    assert_eq!(listed.incomplete, [0_u16; 0]);
     assert_eq!(
         begin(&owners.ring, listed.next, 10)
             .unwrap()
@@ -278,7 +278,7 @@ fn a_late_reply_is_ignored_but_marks_its_owner_as_responsive() {
 fn an_owner_without_credits_is_skipped_and_a_listing_that_needs_it_is_overloaded() {
     let mut owners = Owners::new();
     owners.busy = vec![NodeId(2)];
-    assert_eq!(owners.page(Bytes::new(), 10).incomplete, []);
+    assert_eq!(owners.page(Bytes::new(), 10).incomplete, [0_u16; 0]);
     owners.away = vec![NodeId(3)];
     let (refused, _) = owners.timed_page(Bytes::new(), 10);
     let retry_after_ms = RETRY_AFTER_MS;

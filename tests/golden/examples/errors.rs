@@ -4,7 +4,7 @@ use bytes::Bytes;
 use cartwheel::fixed_settings::SettingConflict;
 use cartwheel::key::BucketId;
 use cartwheel::listing::CursorError;
-use cartwheel::message::client::{ErrorKind, RequestError, Sibling};
+use cartwheel::message::client::{ErrorKind, RequestError, Role, Sibling};
 use cartwheel::message::hello::{PROTOCOL_VERSIONS, VersionRange};
 use cartwheel::node::NodeId;
 use cartwheel::version::{ContextError, SecretDigest};
@@ -19,6 +19,7 @@ pub fn examples() -> Vec<Example> {
         of_clocks(),
         of_the_outcome(),
         between_nodes(),
+        of_users(),
     ]
     .into_iter()
     .flatten()
@@ -248,6 +249,33 @@ fn of_the_outcome() -> Vec<(&'static str, RequestError)> {
     ]
 }
 
+fn of_users() -> Vec<(&'static str, RequestError)> {
+    let (user, bucket) = ("shop".to_owned(), "carts".to_owned());
+    vec![
+        ("TlsRequired", RequestError::TlsRequired),
+        (
+            "Unauthenticated",
+            RequestError::Unauthenticated {
+                cause: "wrong user or password".to_owned(),
+            },
+        ),
+        (
+            "Forbidden",
+            RequestError::Forbidden {
+                user,
+                role: Role::Write,
+                bucket,
+            },
+        ),
+        (
+            "BadUser",
+            RequestError::BadUser {
+                cause: "there is no user shop".to_owned(),
+            },
+        ),
+    ]
+}
+
 fn between_nodes() -> Vec<(&'static str, RequestError)> {
     let node = NodeId(2);
     vec![
@@ -371,6 +399,7 @@ mod tests {
             of_clocks(),
             of_the_outcome(),
             between_nodes(),
+            of_users(),
         ];
         let (labels, mut errors): (Vec<_>, Vec<_>) = groups.into_iter().flatten().unzip();
         for (label, error) in labels.iter().zip(&errors) {

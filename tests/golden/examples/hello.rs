@@ -1,6 +1,7 @@
 //! Greetings.
 
 use cartwheel::fixed_settings::FixedSettings;
+use cartwheel::message::client::{Login, Password};
 use cartwheel::message::hello::{Hello, PROTOCOL_VERSIONS, PeerKind, RebuildState, Welcome};
 use cartwheel::node::{IncarnationId, NodeId, StoreId};
 use cartwheel::store::StoreAge;
@@ -28,6 +29,16 @@ pub fn examples() -> Vec<Example> {
                 ..client()
             },
         ),
+        request(
+            "a client with a password",
+            Hello {
+                login: Some(Login {
+                    user: "shop".to_owned(),
+                    password: Password("correct horse".to_owned()),
+                }),
+                ..client()
+            },
+        ),
         reply::<Hello>(
             "welcome",
             Welcome {
@@ -51,7 +62,7 @@ fn client() -> Hello {
         versions: PROTOCOL_VERSIONS,
         cluster: None,
         peer_kind: PeerKind::Client("cartwheel-cli".to_owned()),
-        credentials: Vec::new(),
+        login: None,
     }
 }
 

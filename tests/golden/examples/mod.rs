@@ -14,6 +14,7 @@ mod replica;
 mod status;
 mod tombstone;
 mod tree;
+mod users;
 #[cfg(test)]
 mod variants;
 
@@ -66,6 +67,7 @@ pub fn all() -> Vec<Example> {
     all.extend(membership::examples());
     all.extend(layout::examples());
     all.extend(jobs::examples());
+    all.extend(users::examples());
     all.sort_by_key(|example| example.kind);
     all.extend(errors::examples());
     all

@@ -217,7 +217,14 @@ fn coordinators() -> CoordinatorCounters {
     for values in [0, 1, 1, 3, 100] {
         siblings.count(values);
     }
+    let mut latencies = cartwheel::counters::RequestLatencies::default();
+    latencies.put.count(std::time::Duration::from_millis(3));
     CoordinatorCounters {
+        latencies,
+        refusals: cartwheel::counters::RefusalCounters {
+            conflict: 1,
+            ..Default::default()
+        },
         requests: RequestCounters {
             get: outcomes(10),
             put: outcomes(20),

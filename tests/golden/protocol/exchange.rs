@@ -77,7 +77,7 @@ fn hello() -> Hello {
         versions: PROTOCOL_VERSIONS,
         cluster: None,
         peer_kind: PeerKind::Client("example".to_owned()),
-        credentials: Vec::new(),
+        login: None,
     }
 }
 

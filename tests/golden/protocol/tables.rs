@@ -8,7 +8,7 @@ use cartwheel::limits::{
     SESSION_REQUESTS_MAX, SIBLINGS_CEILING, SIBLINGS_MAX, VALUE_LEN_CEILING, VALUE_LEN_MAX,
 };
 use cartwheel::message::client::RequestError;
-use cartwheel::message::{Kind, TABLE, decode};
+use cartwheel::message::{Kind, Sender, TABLE, decode};
 
 use super::document::Document;
 use super::types::{FIRST_OF_NODES, written};
@@ -18,10 +18,10 @@ use crate::examples::{self, Part};
 fn the_kinds_are_those_of_the_table_of_messages() {
     let rows = Document::read().table("kind");
     let known = TABLE.iter().map(|entry| {
-        let clients = match entry.kind {
-            Kind(1) => "clients, nodes",
-            kind if kind < FIRST_OF_NODES => "clients",
-            _ => "nodes",
+        let clients = match entry.sender {
+            Sender::Anyone => "clients, nodes",
+            Sender::Client => "clients",
+            Sender::Node => "nodes",
         };
         let kind = entry.kind.0.to_string();
         [
@@ -29,6 +29,7 @@ fn the_kinds_are_those_of_the_table_of_messages() {
             entry.name.to_owned(),
             written(entry.reply),
             clients.to_owned(),
+            format!("{:?}", entry.permission).to_lowercase(),
         ]
         .to_vec()
     });
@@ -85,7 +86,13 @@ fn requests_end_with_the_errors_that_the_page_lists() {
 }
 
 /// The errors that any request can end with: the page names them above the table.
-const EVERYWHERE: [&str; 3] = ["UnknownKind", "Malformed", "Other"];
+const EVERYWHERE: [&str; 5] = [
+    "UnknownKind",
+    "Malformed",
+    "Other",
+    "Unauthenticated",
+    "Forbidden",
+];
 
 macro_rules! limits {
     ($($name:ident),* $(,)?) => {

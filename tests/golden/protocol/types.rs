@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use cartwheel::bucket::{Bucket, BucketDurability};
 use cartwheel::counters::{
-    CoordinatorCounters, OutcomeCounters, OverloadCounters, ReplicaCounters, RequestCounters,
-    ScrubCounters, SiblingCounters,
+    CoordinatorCounters, LatencyCounters, OutcomeCounters, OverloadCounters, RefusalCounters,
+    ReplicaCounters, RequestCounters, RequestLatencies, ScrubCounters, SiblingCounters,
 };
 use cartwheel::failure::PeerState;
 use cartwheel::fixed_settings::{FixedSettings, SettingConflict};
@@ -16,13 +16,14 @@ use cartwheel::message::client::{
     BucketCreate, BucketDescription, BucketList, ClockStatus, Cluster, ClusterDescription,
     ClusterMember, Counters, CountersDescription, Delete, DeleteBatch, Deleted, ErrorKind, Explain,
     ExplainEvent, ExplainStep, ExtensionState, ExtensionStatus, Founding, FoundingDescription, Get,
-    GetBatch, Got, Hints, HintsDescription, HintsForOwner, JobChange, JobDescription, JobKind,
-    JobState, Jobs, JobsChange, JobsDescription, LayoutCancel, LayoutCommit, LayoutHistory,
-    LayoutPlan, LayoutStage, List, Listed, Locate, Located, MemberChange, MemberDescription,
-    MemberShare, Outcomes, PeerRepair, PeerStatus, PlanWarning, PlannedLayout, Put, PutBatch,
-    PutDone, QuorumOptions, RebuildStatus, Repair, RepairDescription, RepairNow, RequestError,
-    Ring, RingDescription, ShardStatus, Sibling, SliceProof, StagedChange, Status,
-    StatusDescription, Tombstone, TombstoneDescription, TombstoneWait,
+    GetBatch, Got, Grant, Hints, HintsDescription, HintsForOwner, JobChange, JobDescription,
+    JobKind, JobState, Jobs, JobsChange, JobsDescription, LayoutCancel, LayoutCommit,
+    LayoutHistory, LayoutPlan, LayoutStage, List, Listed, Locate, Located, Login, MemberChange,
+    MemberDescription, MemberShare, Outcomes, PeerRepair, PeerStatus, PlanWarning, PlannedLayout,
+    Put, PutBatch, PutDone, QuorumOptions, RebuildStatus, Repair, RepairDescription, RepairNow,
+    RequestError, Ring, RingDescription, Role, ShardStatus, Sibling, SliceProof, StagedChange,
+    Status, StatusDescription, Tombstone, TombstoneDescription, TombstoneWait, UserChange,
+    UserDescription, UserEdit, UserList,
 };
 use cartwheel::message::hello::{Hello, PeerKind, RebuildState, VersionRange, Welcome};
 use cartwheel::message::{Kind, TABLE};
@@ -108,6 +109,7 @@ fn structs() -> Vec<(&'static str, Shape)> {
         Welcome
     ];
     shapes.extend(counters());
+    shapes.extend(shapes![Grant, Login, UserChange, UserDescription, UserList]);
     shapes.push(("Outcomes<T>", shape_of::<Outcomes<Got>>()));
     shapes
 }
@@ -129,7 +131,10 @@ fn counters() -> Vec<(&'static str, Shape)> {
         ReplicaCounters,
         RequestCounters,
         ScrubCounters,
-        SiblingCounters
+        SiblingCounters,
+        LatencyCounters,
+        RefusalCounters,
+        RequestLatencies
     ]
 }
 
@@ -161,7 +166,9 @@ fn enums() -> Vec<(&'static str, Shape, VariantShape)> {
         TombstoneWait,
         JobChange,
         JobKind,
-        JobState
+        JobState,
+        Role,
+        UserEdit
     ];
     shapes.push((
         "RequestError",

@@ -163,7 +163,12 @@ pub fn with_an_old_context(seed: u64) -> Simulation {
             latest.put("cart", "eggs").await?;
             latest.delete("cart", old.context).await?;
             let left = latest.get("cart").await?;
-            if left.value().is_none_or(|value| value != "eggs") {
+            if left
+                .value()
+                .ok()
+                .flatten()
+                .is_none_or(|value| value != "eggs")
+            {
                 cluster.fail(format!("the newer value is gone: {left:?}"));
             }
             Ok(())

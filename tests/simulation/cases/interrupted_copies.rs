@@ -95,6 +95,8 @@ async fn check(client: &Client) -> ClientResult {
         for found in client.bucket("files").get_batch(keys).r(1).send().await {
             found?
                 .value()
+                .ok()
+                .flatten()
                 .filter(|value| value[..] == VALUE)
                 .ok_or("the new owner has lost a value")?;
         }

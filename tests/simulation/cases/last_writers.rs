@@ -84,7 +84,13 @@ async fn through(cluster: &Cluster, node: u64) -> Bucket {
 async fn expect(cluster: &Cluster, key: &str, value: &str) -> ClientResult {
     for node in 1..=3 {
         let found = through(cluster, node).await.get(key).r(3).await?;
-        if found.values.len() != 1 || found.value().is_none_or(|found| found != value) {
+        if found.values.len() != 1
+            || found
+                .value()
+                .ok()
+                .flatten()
+                .is_none_or(|found| found != value)
+        {
             cluster.fail(format!(
                 "{key} through node {node} is not {value}: {found:?}"
             ));

@@ -169,6 +169,8 @@ pub fn with_a_damaged_slice(seed: u64) -> Simulation {
                 let found = cluster.client_of([1], 4).await.bucket().get(&lone).await?;
                 Ok(found
                     .value()
+                    .ok()
+                    .flatten()
                     .map(drop)
                     .ok_or("the write was not handed on")?)
             }

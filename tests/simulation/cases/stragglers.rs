@@ -40,7 +40,7 @@ async fn alice(cluster: Cluster) -> ClientResult {
         first.get(&key).await?;
         cluster.sleep(millis(500)).await;
         let found = third.get(&key).r(1).await?;
-        if found.value().is_none() {
+        if found.value().ok().flatten().is_none() {
             cluster.fail(format!(
                 "an owner still lacks {key} behind a read that asked it"
             ));

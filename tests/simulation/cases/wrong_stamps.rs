@@ -109,8 +109,17 @@ async fn sessions(cluster: &Cluster, node: u64) -> Result<RecordedBucket, cartwh
 
 async fn has_the_new_value(sessions: &RecordedBucket) -> ClientResult {
     let cart = sessions.get("cart").r(3).await?;
-    if cart.value().is_none_or(|value| value != "new") {
-        return Err(format!("the last writer has not won: {:?}", cart.value()).into());
+    if cart
+        .value()
+        .ok()
+        .flatten()
+        .is_none_or(|value| value != "new")
+    {
+        return Err(format!(
+            "the last writer has not won: {:?}",
+            cart.value().ok().flatten()
+        )
+        .into());
     }
     Ok(())
 }

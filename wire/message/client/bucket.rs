@@ -16,6 +16,7 @@ pub struct BucketCreate {
 pub struct BucketList {}
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BucketDescription {
     pub bucket: Bucket,
 }

@@ -14,6 +14,7 @@ pub struct Cluster {}
 
 /// A change of one member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct MemberChange {
     pub node: NodeId,
     pub state: MemberState,
@@ -21,12 +22,14 @@ pub struct MemberChange {
 
 /// Stages a change for the next layout. The reply shows the members afterwards.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LayoutStage {
     pub change: StagedChange,
 }
 
 /// A change that takes effect with the next layout.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum StagedChange {
     /// Sets a node's capacity (its share of the data), overriding the node's configuration.
     Capacity {
@@ -55,6 +58,7 @@ pub struct LayoutHistory {}
 
 /// The members and the layout, as one node knows them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ClusterDescription {
     /// The epoch and phase of the replying node's layout.
     pub view: View,
@@ -72,6 +76,7 @@ pub struct ClusterDescription {
 
 /// One node of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ClusterMember {
     pub node: NodeId,
     /// The node's membership state, as set by operators.
@@ -98,6 +103,17 @@ pub struct ClusterMember {
     pub has_data: bool,
 }
 
+impl ClusterMember {
+    /// Whether the node is decommissioned or force-removed, and so is not expected to reply.
+    pub fn is_gone(&self) -> bool {
+        match self.state {
+            MemberState::Removed => true,
+            MemberState::Leaving => !self.has_data,
+            MemberState::Joining | MemberState::Active => false,
+        }
+    }
+}
+
 /// Requests the plan of the next layout.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LayoutPlan {
@@ -107,10 +123,12 @@ pub struct LayoutPlan {
 
 /// Cancels the current layout change: the old owners keep the data, and staged changes are dropped.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LayoutCancel {}
 
 /// Starts a layout change. The members choose one layout by Paxos, and the reply describes that layout.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LayoutCommit {
     /// Members to force-remove when the remaining members are no majority. The remaining members begin a new lineage.
     pub without: Vec<NodeId>,
@@ -120,6 +138,7 @@ pub struct LayoutCommit {
 
 /// The effects of a layout change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PlannedLayout {
     pub epoch: u64,
     /// The number of partitions, each of which has n owners.
@@ -140,6 +159,7 @@ pub struct PlannedLayout {
 
 /// A weakness of a planned layout.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum PlanWarning {
     /// Nodes have zones, but there are fewer zones than n.
     FewZones { zones: u32 },
@@ -155,6 +175,7 @@ pub enum PlanWarning {
 
 /// The partitions of one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct MemberShare {
     pub node: NodeId,
     /// The number of partitions that the node owns now.

@@ -13,6 +13,7 @@ pub struct Counters {}
 
 /// The counters of a node since its start, and its hints and peers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct CountersDescription {
     pub node: NodeId,
     pub coordinators: CoordinatorCounters,

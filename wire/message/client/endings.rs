@@ -3,6 +3,7 @@
 use super::{
     BucketCreate, Delete, DeleteBatch, Get, GetBatch, JobsChange, LayoutCancel, LayoutCommit,
     LayoutPlan, LayoutStage, List, Locate, MemberChange, Put, PutBatch, RequestError, Tombstone,
+    UserChange,
 };
 use crate::message::hello::Hello;
 use crate::message::{Kind, Message};
@@ -14,12 +15,12 @@ impl RequestError {
         match self {
             // A node of another version may not know the request's kind, or may not decode its body.
             Self::UnknownKind { .. } | Self::Malformed { .. } | Self::Other { .. } => true,
-            Self::HelloExpected | Self::WrongCluster { .. } | Self::UnsupportedVersion { .. } => {
-                kind == Hello::KIND
-            }
-            Self::Overloaded { .. } => {
-                !matches!(kind, Hello::KIND | PutBatch::KIND | DeleteBatch::KIND)
-            }
+            Self::Unauthenticated { .. } | Self::Forbidden { .. } => true,
+            Self::HelloExpected
+            | Self::WrongCluster { .. }
+            | Self::UnsupportedVersion { .. }
+            | Self::TlsRequired => kind == Hello::KIND,
+            Self::Overloaded { .. } => !matches!(kind, PutBatch::KIND | DeleteBatch::KIND),
             Self::TimedOut { .. } | Self::Restarted { .. } => {
                 kind != Hello::KIND && !is_of_batches(kind)
             }
@@ -28,7 +29,11 @@ impl RequestError {
             Self::KeyLength { .. } => names_a_key(kind),
             Self::BadQuorum { .. } | Self::BadContext(_) => kind == Get::KIND || writes(kind),
             Self::QuorumUnreachable { .. } => {
-                writes(kind) || matches!(kind, Get::KIND | BucketCreate::KIND | JobsChange::KIND)
+                writes(kind)
+                    || matches!(
+                        kind,
+                        Get::KIND | BucketCreate::KIND | JobsChange::KIND | UserChange::KIND
+                    )
             }
             Self::OwnersDown { .. } => names_a_key(kind) || kind == List::KIND,
             Self::RecordTooLarge { .. }
@@ -56,6 +61,7 @@ impl RequestError {
             | Self::DiskFull { .. }
             | Self::TooManySiblings { .. } => kind == Put::KIND,
             Self::BadCursor(_) => kind == List::KIND,
+            Self::BadUser { .. } => kind == UserChange::KIND,
             Self::BucketExists { .. } | Self::BadBucket { .. } => kind == BucketCreate::KIND,
             // These errors end a connection, an item of a batch, or a request of a node or an extension.
             Self::BadFrame { .. }
@@ -88,6 +94,10 @@ fn is_of_batches(kind: Kind) -> bool {
 fn is_voted_on(kind: Kind) -> bool {
     matches!(
         kind,
-        BucketCreate::KIND | JobsChange::KIND | LayoutCommit::KIND | LayoutCancel::KIND
+        BucketCreate::KIND
+            | JobsChange::KIND
+            | UserChange::KIND
+            | LayoutCommit::KIND
+            | LayoutCancel::KIND
     )
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::users::{ALL_BUCKETS, Role};
 use super::{ErrorKind, Sibling};
 use crate::fixed_settings::SettingConflict;
 use crate::limits::RETRY_AFTER_MS;
@@ -281,9 +282,33 @@ pub enum RequestError {
     /// An extension failed while handling the request, or restarted before its reply.
     #[error("extension {extension} of {node} failed before its reply, and restarts")]
     CallLost { node: NodeId, extension: String },
+    /// The sender has not begun with a TLS handshake, and the node serves only TLS.
+    #[error("this port serves only TLS: connect with TLS and the cluster's CA certificate")]
+    TlsRequired,
+    /// The sender has not logged in, or its login has ended.
+    #[error("not authenticated: {cause}")]
+    Unauthenticated { cause: String },
+    /// The user lacks a role.
+    #[error("{user} needs the role {role} on {}", buckets(.bucket))]
+    Forbidden {
+        user: String,
+        role: Role,
+        /// The name of the bucket, or `*` for all buckets.
+        bucket: String,
+    },
+    /// The change of a user is invalid.
+    #[error("users are unchanged: {cause}")]
+    BadUser { cause: String },
     /// An error of a newer node, whose details this version can't decode.
     #[error("{message}")]
     Other { kind: ErrorKind, message: String },
+}
+
+fn buckets(name: &str) -> String {
+    match name {
+        ALL_BUCKETS => "all buckets".to_owned(),
+        name => format!("the bucket {name:?}"),
+    }
 }
 
 impl RequestError {

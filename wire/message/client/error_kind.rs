@@ -8,6 +8,7 @@ use super::RequestError;
 
 /// What the caller should do. Only [`OutcomeUnknown`](Self::OutcomeUnknown) means that a write may have been applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum ErrorKind {
     /// Send the same request again a little later.
     Retry,
@@ -56,7 +57,8 @@ impl RequestError {
             | Self::BadContext(_)
             | Self::BadCursor(_)
             | Self::WrongStamp { .. }
-            | Self::BadBucket { .. } => ErrorKind::FixRequest,
+            | Self::BadBucket { .. }
+            | Self::BadUser { .. } => ErrorKind::FixRequest,
             Self::ContextRequired
             | Self::TooManySiblings { .. }
             | Self::RecordTooLarge { .. }
@@ -66,7 +68,10 @@ impl RequestError {
             | Self::DuplicateNode { .. }
             | Self::ForceRemoved { .. }
             | Self::SettingDiffers(_)
-            | Self::LayoutRefused { .. } => ErrorKind::NotAllowed,
+            | Self::LayoutRefused { .. }
+            | Self::TlsRequired
+            | Self::Unauthenticated { .. }
+            | Self::Forbidden { .. } => ErrorKind::NotAllowed,
             Self::Other { kind, .. } => *kind,
         }
     }

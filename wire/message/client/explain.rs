@@ -7,6 +7,7 @@ use crate::version::Dot;
 
 /// The trace of one request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Explain {
     pub coordinator: NodeId,
     /// The node that forwarded the request to the coordinator, if any.
@@ -23,6 +24,7 @@ pub struct Explain {
 
 /// One event of a request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ExplainEvent {
     /// Microseconds since the coordinator received the request.
     pub at_us: u64,
@@ -31,6 +33,7 @@ pub struct ExplainEvent {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum ExplainStep {
     /// The coordinator sent a request to the replica.
     Asked,

@@ -10,6 +10,7 @@ pub struct Hints {}
 
 /// The hints that a node keeps for other nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct HintsDescription {
     pub node: NodeId,
     /// Milliseconds since the hints were counted; `None` until the first count after a start.
@@ -20,6 +21,7 @@ pub struct HintsDescription {
 
 /// The hints for one owner.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct HintsForOwner {
     pub owner: NodeId,
     /// The number of records that the owner has missed.

@@ -9,6 +9,7 @@ use crate::node::NodeId;
 
 /// A kind of background work, in the order of priority.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum JobKind {
     /// Copies all slices to a store that is new or has lost data.
     Rebuild,
@@ -62,12 +63,14 @@ pub struct Jobs {}
 
 /// Pauses, resumes or throttles a kind of job on all present and future nodes. Needs a majority of the members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct JobsChange {
     pub kind: JobKind,
     pub change: JobChange,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum JobChange {
     /// Pauses the job: the job begins no further step.
     Pause,
@@ -79,6 +82,7 @@ pub enum JobChange {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct JobsDescription {
     pub node: NodeId,
     /// One entry for each kind of job.
@@ -86,6 +90,7 @@ pub struct JobsDescription {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct JobDescription {
     pub kind: JobKind,
     pub state: JobState,
@@ -104,6 +109,7 @@ pub struct JobDescription {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum JobState {
     Idle,
     Running,

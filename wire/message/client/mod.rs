@@ -16,6 +16,7 @@ mod repair;
 mod reply;
 mod status;
 mod tombstone;
+mod users;
 
 pub use bucket::{BucketCreate, BucketDescription, BucketList};
 pub use cluster::{
@@ -42,3 +43,6 @@ pub use status::{
     Ring, RingDescription, ShardStatus, Status, StatusDescription,
 };
 pub use tombstone::{Tombstone, TombstoneDescription, TombstoneWait};
+pub use users::{
+    ALL_BUCKETS, Grant, Login, Password, Role, UserChange, UserDescription, UserEdit, UserList,
+};

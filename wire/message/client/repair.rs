@@ -12,10 +12,12 @@ pub struct Repair {}
 
 /// Starts one anti-entropy exchange with each peer, without waiting for the usual interval between exchanges.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RepairNow {}
 
 /// The state of a node's anti-entropy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RepairDescription {
     pub node: NodeId,
     /// Whether the job `repair` is paused.
@@ -34,6 +36,7 @@ pub struct RepairDescription {
 
 /// How recently anti-entropy has proven a slice complete on one owner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SliceProof {
     pub partition: u16,
     /// The replication factor of the slice's buckets.
@@ -47,6 +50,7 @@ pub struct SliceProof {
 
 /// The exchanges with one peer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PeerRepair {
     pub peer: NodeId,
     /// Milliseconds since the start of the last complete exchange: the node has every record that the peer had at that

@@ -13,6 +13,7 @@ pub struct Status {}
 
 /// The status of a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct StatusDescription {
     pub node: NodeId,
     pub store: StoreId,
@@ -46,6 +47,7 @@ pub struct StatusDescription {
 
 /// The offset of a node's wall clock from the median of all clocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ClockStatus {
     /// The clock offset in milliseconds, after subtracting the uncertainty caused by round-trip times.
     pub offset_ms: u64,
@@ -57,6 +59,7 @@ pub struct ClockStatus {
 
 /// The status of a shard.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ShardStatus {
     pub shard: u16,
     /// Milliseconds since the shard's coordinator reported these stats. A blocked shard stops reporting.
@@ -81,6 +84,7 @@ pub struct ShardStatus {
 
 /// A peer as seen from the replying node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PeerStatus {
     pub node: NodeId,
     /// The peer's address for nodes.
@@ -103,6 +107,7 @@ pub struct PeerStatus {
 
 /// The status of an extension.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ExtensionStatus {
     pub name: String,
     /// Restarts since the node started.
@@ -112,6 +117,7 @@ pub struct ExtensionStatus {
 
 /// State of an extension.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum ExtensionState {
     /// The extension is running, and reports these names and values, ordered by name.
     Shown(Vec<(String, String)>),
@@ -133,6 +139,7 @@ pub struct Ring {}
 
 /// Members and ownership.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RingDescription {
     pub epoch: u64,
     pub partitions: u32,
@@ -143,6 +150,7 @@ pub struct RingDescription {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct MemberDescription {
     pub node: NodeId,
     /// The member's address for clients.
@@ -162,6 +170,7 @@ pub struct Locate {
 
 /// The partition and the owners of a key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Located {
     /// The hash of bucket id and key.
     pub hash: u64,
@@ -172,6 +181,7 @@ pub struct Located {
 
 /// A rebuilding store: it refuses reads of a slice until it has copied the slice from other owners.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RebuildStatus {
     pub missing_slices: u64,
     /// The number of slices that the node owns.

@@ -87,7 +87,10 @@ fn a_later_write_stays_even_if_a_node_has_not_observed_it() {
         eggs.send().await?;
         cluster.until(secs(12)).await;
         let object = read(&cluster, &bucket, "cart").await;
-        assert_eq!(object.value().map(|value| &value[..]), Some(&b"eggs"[..]));
+        assert_eq!(
+            object.value().ok().flatten().map(|value| &value[..]),
+            Some(&b"eggs"[..])
+        );
         gone(&cluster, &bucket, "cart").await;
         Ok(())
     });

@@ -1,5 +1,7 @@
 //! The counters and gauges of a node, by the names of their metrics.
 
+use std::collections::BTreeMap;
+
 use cartwheel::counters::{OutcomeCounters, ScrubCounters};
 use cartwheel::failure::PeerState;
 use cartwheel::message::client::{CountersDescription, HintsForOwner};
@@ -20,12 +22,24 @@ pub type Sample = (Vec<Label>, u64);
 
 pub type Label = (&'static str, String);
 
-pub const METRICS: [Metric; 25] = [
+pub const METRICS: [Metric; 27] = [
     Metric {
         name: "requests",
         help: "Requests by kind and outcome. A forwarding node also counts the request under its original kind.",
         kind: MetricType::Counter,
         samples: requests,
+    },
+    Metric {
+        name: "refusals",
+        help: "Gets, puts and deletes that their coordinator failed, by the kind of error.",
+        kind: MetricType::Counter,
+        samples: refusals,
+    },
+    Metric {
+        name: "disk_reserve_bytes",
+        help: "Free bytes below which the node refuses puts; transfers and hints stop below twice as many.",
+        kind: MetricType::Gauge,
+        samples: |node| disk(node, |disk| disk.reserve_bytes),
     },
     Metric {
         name: "slow_requests",
@@ -178,7 +192,22 @@ fn one(value: u64) -> Vec<Sample> {
 }
 
 fn scrubbed(node: &CountersDescription, value: fn(ScrubCounters) -> u64) -> Vec<Sample> {
-    node.scrubbed.map(value).map(one).unwrap_or_default()
+    one(node.scrubbed.map_or(0, value))
+}
+
+fn refusals(node: &CountersDescription) -> Vec<Sample> {
+    let own = node.coordinators.refusals;
+    let kinds = [
+        ("retry", own.retry),
+        ("retry_elsewhere", own.retry_elsewhere),
+        ("outcome_unknown", own.outcome_unknown),
+        ("fix_request", own.fix_request),
+        ("conflict", own.conflict),
+        ("not_allowed", own.not_allowed),
+    ];
+    kinds
+        .map(|(kind, count)| (vec![("error_kind", kind.to_owned())], count))
+        .to_vec()
 }
 
 fn disk(node: &CountersDescription, value: fn(DiskUsage) -> u64) -> Vec<Sample> {
@@ -231,10 +260,14 @@ fn overloads(node: &CountersDescription) -> Vec<Sample> {
     classes.map(sample).to_vec()
 }
 
-fn by_owner(node: &CountersDescription, value: fn(&HintsForOwner) -> u64) -> Vec<Sample> {
-    let owners = node.hints.iter();
-    let sample = |hints: &HintsForOwner| (vec![("owner", hints.owner.to_string())], value(hints));
-    owners.map(sample).collect()
+/// A sample for each peer, and for each former peer that hints are left for.
+pub fn by_owner(node: &CountersDescription, value: fn(&HintsForOwner) -> u64) -> Vec<Sample> {
+    let mut owners: BTreeMap<_, _> = node.peers.iter().map(|peer| (peer.node, 0)).collect();
+    owners.extend(node.hints.iter().map(|hints| (hints.owner, value(hints))));
+    owners
+        .into_iter()
+        .map(|(owner, value)| (vec![("owner", owner.to_string())], value))
+        .collect()
 }
 
 fn restarts(node: &CountersDescription) -> Vec<Sample> {

@@ -3,13 +3,14 @@
 //! A request id is random by default. An id set by the caller is hashed together with the write's content, so retries
 //! of a write get the same id, and reusing an id for another write by mistake does no harm.
 
-use cartwheel_wire::failpoints::{self, PlantedBug};
-use cartwheel_wire::message::client::{Delete, Put};
-use cartwheel_wire::version::{Attributes, RequestId};
 use xxhash_rust::xxh3::Xxh3;
 
+use crate::failpoints::{self, PlantedBug};
+use crate::message::client::{Delete, Put};
+use crate::version::{Attributes, RequestId};
+
 /// Derives a put's request id from the put's content and the caller's id `given`.
-pub(crate) fn of_put(given: RequestId, put: &Put) -> RequestId {
+pub fn of_put(given: RequestId, put: &Put) -> RequestId {
     let mut parts = vec![put.bucket.as_bytes(), &put.key, &put.context, &put.value];
     let attributes = put.attributes.as_deref();
     parts.extend(attributes.into_iter().flat_map(texts));
@@ -17,7 +18,7 @@ pub(crate) fn of_put(given: RequestId, put: &Put) -> RequestId {
 }
 
 /// Derives a delete's request id from the delete's content and the caller's id `given`.
-pub(crate) fn of_delete(given: RequestId, delete: &Delete) -> RequestId {
+pub fn of_delete(given: RequestId, delete: &Delete) -> RequestId {
     let parts = [delete.bucket.as_bytes(), &delete.key, &delete.context];
     hashed(given, &parts)
 }
@@ -44,8 +45,8 @@ fn hashed(given: RequestId, parts: &[&[u8]]) -> RequestId {
 
 #[cfg(test)]
 mod tests {
+    use crate::message::client::QuorumOptions;
     use bytes::Bytes;
-    use cartwheel_wire::message::client::QuorumOptions;
 
     use super::*;
 

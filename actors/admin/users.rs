@@ -1,0 +1,60 @@
+//! Requests for the users in the cluster metadata.
+
+use std::future::ready;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cartwheel::auth::HashedChange;
+use cartwheel::message::client::{RequestError, UserChange, UserDescription, UserList};
+use cartwheel::ring::Ring;
+
+use super::MetadataAdmin;
+use crate::auth::Authenticator;
+use crate::bridge::Router;
+
+#[derive(Clone)]
+pub struct UserAdmin {
+    pub metadata: MetadataAdmin,
+    pub auth: Arc<Authenticator>,
+}
+
+impl UserAdmin {
+    pub fn routes(self, router: &mut Router) {
+        let own = self.clone();
+        router.route(move |_: UserList| ready(Ok(own.list())));
+        router.route_within(move |change, wait| self.clone().change(change, wait));
+    }
+
+    fn list(&self) -> Vec<UserDescription> {
+        match self.auth.is_on {
+            true => self.metadata.layouts.ring.read().users().describe(),
+            false => Vec::new(),
+        }
+    }
+
+    async fn change(
+        self,
+        change: UserChange,
+        wait: Duration,
+    ) -> Result<Vec<UserDescription>, RequestError> {
+        if !self.auth.is_on {
+            let cause =
+                "users need TLS, without which every client is an admin: see docs/SECURITY.md"
+                    .to_owned();
+            return Err(RequestError::BadUser { cause });
+        }
+        self.metadata.refresh("changes of users").await?;
+        let layouts = &self.metadata.layouts;
+        let password = layouts.ring.read().users().check(&change)?.cloned();
+        let mut hash = None;
+        if let Some(password) = password {
+            let mut entropy = layouts.entropy.fork();
+            let salt = u128::from(entropy.next_u64()) << 64 | u128::from(entropy.next_u64());
+            let hashed = self.auth.passwords.hash(password, salt.to_be_bytes()).await;
+            hash = Some(hashed.ok_or(RequestError::Restarted { node: layouts.node })?);
+        }
+        let change = HashedChange { change, hash };
+        let next = |ring: &Ring| change.next(&ring.layout().state().epoch);
+        Ok(self.metadata.revise(wait, next).await?.users().describe())
+    }
+}

@@ -1,0 +1,30 @@
+//! An authenticated client, and its lines in the audit log.
+
+use std::net::IpAddr;
+
+use cartwheel::auth::Principal;
+use cartwheel::message::client::RequestError;
+
+#[derive(Clone, Debug)]
+pub struct Caller {
+    pub(crate) principal: Principal,
+    pub(super) address: IpAddr,
+}
+
+impl Caller {
+    pub(crate) fn audit(&self, command: &str, outcome: &str) {
+        tracing::info!(target: "audit", user = %self.principal, address = %self.address, %command, "{outcome}");
+    }
+
+    pub(crate) fn audit_outcome(&self, command: &str, error: Option<&RequestError>) {
+        match error {
+            None => self.audit(command, "done"),
+            // The decoder's text may quote a password.
+            Some(RequestError::Malformed { .. }) => self.audit(command, "failed: malformed"),
+            Some(error) => self.audit(
+                command,
+                &format!("failed: {error}").replace(char::is_control, " "),
+            ),
+        }
+    }
+}

@@ -1,0 +1,10 @@
+//! Logins, permission checks and the audit log, for all client protocols (decision 77).
+
+mod authenticator;
+mod caller;
+mod passwords;
+mod throttle;
+
+pub use authenticator::{AuthStats, Authenticator};
+pub use caller::Caller;
+pub use passwords::Passwords;

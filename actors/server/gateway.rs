@@ -1,0 +1,181 @@
+//! A node's requests for servers of other protocols, such as HTTP: the same messages, limits and permissions as on the
+//! client port, without frames.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cartwheel::auth::{Principal, audited};
+use cartwheel::coordination::{ClientRequest, KeyRequest};
+use cartwheel::message::client::{ALL_BUCKETS, ClientReply, Grant, Login, RequestError, Role};
+use cartwheel::message::{Kind, Message, decode, encode};
+use cartwheel::node::NodeId;
+use cartwheel::ring::Ring;
+use cartwheel::time::WallTime;
+use cartwheel::version::ConflictRule;
+use tokio::sync::{Semaphore, oneshot};
+
+use super::vitals::VitalSources;
+use super::{Services, Vitals};
+use crate::auth::Caller;
+use crate::bridge::CallError;
+use crate::tls::Security;
+use crate::wire::ReplyTo;
+
+/// The most key requests in flight. A request keeps its credit until it ends, even if its client has left.
+const REQUESTS_MAX: usize = 1024;
+
+#[derive(Clone)]
+pub struct Gateway {
+    services: Arc<Services>,
+    sources: VitalSources,
+    credits: Arc<Semaphore>,
+}
+
+impl Gateway {
+    pub(crate) fn new(services: Arc<Services>, sources: VitalSources) -> Self {
+        Self {
+            services,
+            sources,
+            credits: Arc::new(Semaphore::new(REQUESTS_MAX)),
+        }
+    }
+
+    pub fn node(&self) -> NodeId {
+        self.services.identity.node
+    }
+
+    /// The cluster time, from which writes are stamped.
+    pub fn time(&self) -> WallTime {
+        self.services.cluster_clock.now()
+    }
+
+    /// Logs a client in by its password, or else by its certificate. A wrong password takes a second.
+    pub async fn login(
+        &self,
+        address: IpAddr,
+        security: &Security,
+        login: Option<Login>,
+    ) -> Result<Caller, RequestError> {
+        self.services.auth.login(address, security, login).await
+    }
+
+    /// Checks that the caller may send a message of this kind. The methods that send messages check this too.
+    pub fn authorize(
+        &self,
+        caller: &Caller,
+        kind: Kind,
+        bucket: Option<&str>,
+    ) -> Result<(), RequestError> {
+        self.services.auth.authorize(caller, kind, bucket)
+    }
+
+    /// Logs a command that [`Self::authorize`] has refused, if it is an administrative one.
+    pub fn audit_refusal(&self, caller: &Caller, kind: Kind, error: &RequestError) {
+        let is_admin = kind
+            .entry()
+            .is_some_and(|entry| entry.path == cartwheel::message::Path::Cold);
+        if let Some(command) = audited(kind, &[]).filter(|_| is_admin) {
+            caller.audit_outcome(&command, Some(error));
+        }
+    }
+
+    /// The caller's name and roles. Without TLS, the caller has no name and is an admin.
+    pub fn identify(&self, caller: &Caller) -> (Option<String>, Vec<Grant>) {
+        let ring = self.services.shards.ring.read();
+        match &caller.principal {
+            Principal::Anonymous => (
+                None,
+                vec![Grant {
+                    bucket: ALL_BUCKETS.to_owned(),
+                    role: Role::Admin,
+                }],
+            ),
+            Principal::Node(node) => (Some(node.to_string()), Vec::new()),
+            Principal::User { name, .. } => (
+                Some(name.clone()),
+                ring.users()
+                    .get(name)
+                    .map(|user| user.grants())
+                    .unwrap_or_default(),
+            ),
+        }
+    }
+
+    /// Sends a request off the hot path to this node. A timeout of zero is the node's default.
+    pub async fn ask<M: Message>(
+        &self,
+        caller: &Caller,
+        message: &M,
+        timeout_ms: u32,
+    ) -> Result<M::Reply, RequestError> {
+        let reply = self
+            .services
+            .handle_client(caller, M::KIND, encode(message), timeout_ms)
+            .await?;
+        decode(M::KIND, &reply).map_err(|error| RequestError::Malformed {
+            kind: M::KIND.0,
+            cause: error.cause,
+        })
+    }
+
+    /// Sends a request that nodes answer for each other, such as `Status`, to any node.
+    pub async fn ask_node<M>(
+        &self,
+        caller: &Caller,
+        node: NodeId,
+        message: M,
+        wait: Duration,
+    ) -> Result<M::Reply, CallError>
+    where
+        M: Message<Reply: 'static> + 'static,
+    {
+        self.authorize(caller, M::KIND, None)
+            .map_err(CallError::Refused)?;
+        if let Some(command) = audited(M::KIND, &encode(&message)) {
+            caller.audit(&command, &format!("sent to {node}"));
+        }
+        self.services.peers.call_within(node, message, wait).await
+    }
+
+    /// Sends a get, put or delete to its coordinator. `repeated` says that an earlier attempt may have been applied.
+    pub async fn request(
+        &self,
+        caller: &Caller,
+        key_request: KeyRequest,
+        repeated: bool,
+        timeout_ms: u32,
+    ) -> Result<ClientReply, RequestError> {
+        self.authorize(caller, key_request.kind(), Some(key_request.bucket()))?;
+        // The node has stamped this write on arrival, so the write must outrank earlier writes like a first attempt.
+        let is_lww = |ring: &Ring| {
+            ring.bucket(key_request.bucket())
+                .is_ok_and(|own| own.conflict == ConflictRule::Lww)
+        };
+        let repeated = repeated && !is_lww(&self.services.shards.ring.read());
+        let credit = Arc::clone(&self.credits).try_acquire_owned();
+        let credit = credit.map_err(|_| RequestError::overloaded())?;
+        let ((sender, reply), shards, node) =
+            (oneshot::channel(), &self.services.shards, self.node());
+        let mut requests = shards.requests();
+        requests.push(ClientRequest {
+            client: ReplyTo::local(node, sender, credit),
+            key_request,
+            deadline: shards.deadline(timeout_ms),
+            repeated,
+            forwarded_by: None,
+        });
+        requests.send();
+        reply.await.map_err(|_| RequestError::Restarted { node })?
+    }
+
+    /// Reads the published stats of the node, without a message to any actor.
+    pub fn vitals(&self) -> Vitals {
+        Vitals::of(&self.services, &self.sources)
+    }
+
+    /// Whether every shard has reported lately. A shard stops reporting while it is blocked.
+    pub fn shards_run(&self) -> bool {
+        super::vitals::shards_run(&self.services)
+    }
+}

@@ -1,0 +1,169 @@
+//! `cartwheel user`.
+
+use cartwheel_client::{ALL_BUCKETS, Grant, Role, UserDescription, UserEdit};
+use clap::{Args, Subcommand, ValueEnum};
+
+use crate::arguments::Target;
+use crate::connection;
+use crate::credentials::new_password;
+use crate::failure::Failure;
+use crate::output::{self, Format};
+
+/// List, add and delete users, and grant them roles on buckets
+///
+/// Users exist only in a cluster with TLS. The role write includes read, and admin includes write. Admin on all buckets
+/// also allows changes of the cluster and its users. Every user, even without a role, may read status and metrics. A
+/// change needs a majority of the members, and reaches open connections.
+#[derive(Debug, Args)]
+pub struct User {
+    #[command(subcommand)]
+    command: Option<Command>,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// List the users with their roles
+    List,
+    /// Add a user; the password comes from a prompt, or from a line on standard input
+    Add {
+        /// The user's name
+        name: String,
+        /// Log in with a client certificate (`cartwheel cert client NAME`), and not with a password
+        #[arg(long)]
+        certificate: bool,
+        /// The user's first role
+        #[arg(long)]
+        role: Option<RoleName>,
+        /// The bucket of that role [default: all buckets]
+        #[arg(long, requires = "role")]
+        bucket: Option<String>,
+    },
+    /// Set a user's role on a bucket
+    Grant {
+        /// The user's name
+        name: String,
+        /// The role
+        role: RoleName,
+        /// The bucket [default: all buckets]
+        #[arg(long)]
+        bucket: Option<String>,
+    },
+    /// Remove a user's role on a bucket, or all roles of the user
+    Revoke {
+        /// The user's name
+        name: String,
+        /// The bucket [default: all roles]
+        #[arg(long)]
+        bucket: Option<String>,
+    },
+    /// Set a user's password, and end the user's logins
+    Passwd {
+        /// The user's name
+        name: String,
+    },
+    /// Delete a user, and end the user's logins
+    Delete {
+        /// The user's name
+        name: String,
+    },
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum RoleName {
+    Read,
+    Write,
+    Admin,
+}
+
+impl User {
+    pub fn run(self, target: &Target, format: Option<Format>) -> Result<(), Failure> {
+        // Prompt before connecting: a blocked thread would not serve the connections.
+        target.credentials.builder().map(drop)?;
+        let change = self.command.unwrap_or(Command::List).change()?;
+        let users = connection::block_on(async {
+            let client = target.connect().await?;
+            Ok(match change {
+                Some((name, change)) => client.change_user(&name, change).await?,
+                None => client.users().await?,
+            })
+        })?;
+        Ok(output::show(format, &users, |users| as_text(users))?)
+    }
+}
+
+impl Command {
+    fn change(self) -> Result<Option<(String, UserEdit)>, Failure> {
+        let (change, name) = match self {
+            Self::List => return Ok(None),
+            Self::Add {
+                name,
+                certificate,
+                role,
+                bucket,
+            } => {
+                let password = (!certificate).then(|| new_password(&name)).transpose()?;
+                let grants = role.map(|role| grant(role, bucket)).into_iter().collect();
+                (UserEdit::Add { password, grants }, name)
+            }
+            Self::Grant { name, role, bucket } => (UserEdit::Grant(grant(role, bucket)), name),
+            Self::Revoke { name, bucket } => (
+                UserEdit::Revoke {
+                    bucket: or_all(bucket),
+                },
+                name,
+            ),
+            Self::Passwd { name } => (UserEdit::Password(new_password(&name)?), name),
+            Self::Delete { name } => (UserEdit::Delete, name),
+        };
+        Ok(Some((name, change)))
+    }
+}
+
+fn grant(role: RoleName, bucket: Option<String>) -> Grant {
+    let role = match role {
+        RoleName::Read => Role::Read,
+        RoleName::Write => Role::Write,
+        RoleName::Admin => Role::Admin,
+    };
+    Grant {
+        bucket: or_all(bucket),
+        role,
+    }
+}
+
+fn or_all(bucket: Option<String>) -> String {
+    bucket.unwrap_or_else(|| ALL_BUCKETS.to_owned())
+}
+
+fn as_text(users: &[UserDescription]) -> String {
+    if users.is_empty() {
+        return "This cluster has no TLS, and so no users: every client is an admin.".to_owned();
+    }
+    let mut table = output::table(&["user", "login", "roles"]);
+    for UserDescription {
+        name,
+        has_password,
+        grants,
+    } in users
+    {
+        let roles: Vec<String> = grants
+            .iter()
+            .map(|Grant { bucket, role }| format!("{role} on {bucket}"))
+            .collect();
+        let roles = if roles.is_empty() {
+            "monitoring only".to_owned()
+        } else {
+            roles.join(", ")
+        };
+        table.add_row([
+            name.as_str(),
+            if *has_password {
+                "password"
+            } else {
+                "certificate"
+            },
+            &roles,
+        ]);
+    }
+    table.trim_fmt()
+}

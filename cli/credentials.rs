@@ -1,0 +1,106 @@
+//! The TLS files and the login of a command.
+
+use std::io::{self, IsTerminal};
+use std::path::PathBuf;
+use std::sync::{Arc, OnceLock};
+
+use cartwheel_client::{Client, ClientBuilder, Error, Password, Tls};
+use clap::{Args, ValueHint};
+
+use crate::failure::Failure;
+use crate::usage_error::UsageError;
+
+/// There is no flag for the password itself: other users of the machine can read a command line.
+const PASSWORD: &str = "CARTWHEEL_PASSWORD";
+
+#[derive(Clone, Debug, Args)]
+pub struct Credentials {
+    /// Connect with TLS: a directory with ca.crt, and with client.crt and client.key to log in by certificate
+    #[arg(long, global = true, env = "CARTWHEEL_TLS", value_name = "DIR", value_hint = ValueHint::DirPath)]
+    tls: Option<PathBuf>,
+    /// Log in with a password, from --password-file, CARTWHEEL_PASSWORD or a prompt
+    #[arg(long, global = true, env = "CARTWHEEL_USER", value_name = "NAME")]
+    user: Option<String>,
+    /// File whose first line is the password of --user
+    #[arg(long, global = true, env = "CARTWHEEL_PASSWORD_FILE", value_name = "FILE", value_hint = ValueHint::FilePath)]
+    password_file: Option<PathBuf>,
+    #[arg(skip)]
+    loaded: Arc<OnceLock<Loaded>>,
+}
+
+#[derive(Debug)]
+struct Loaded {
+    tls: Option<Tls>,
+    login: Option<(String, Password)>,
+}
+
+impl Credentials {
+    /// A builder with TLS and login. The first call reads the files, and may prompt for the password.
+    pub fn builder(&self) -> Result<ClientBuilder, Failure> {
+        let Loaded { tls, login } = match self.loaded.get() {
+            Some(loaded) => loaded,
+            None => self
+                .load()
+                .map(|loaded| self.loaded.get_or_init(|| loaded))?,
+        };
+        let builder = tls
+            .iter()
+            .cloned()
+            .fold(Client::builder(), ClientBuilder::tls);
+        Ok(login
+            .iter()
+            .fold(builder, |builder, (user, Password(password))| {
+                builder.login(user, password)
+            }))
+    }
+
+    fn load(&self) -> Result<Loaded, Failure> {
+        let tls = self.tls.as_ref().map(Tls::from_directory).transpose()?;
+        let login = match &self.user {
+            Some(_) if tls.is_none() => return Err(Error::LoginWithoutTls.into()),
+            Some(user) => Some((user.clone(), self.password(user)?)),
+            None => None,
+        };
+        Ok(Loaded { tls, login })
+    }
+
+    fn password(&self, user: &str) -> Result<Password, Failure> {
+        if let Some(path) = &self.password_file {
+            let unreadable = |cause| Failure::File {
+                action: "read",
+                path: path.clone(),
+                cause,
+            };
+            return Ok(first_line(
+                &std::fs::read_to_string(path).map_err(unreadable)?,
+            ));
+        }
+        match std::env::var(PASSWORD) {
+            Ok(password) if !password.is_empty() => Ok(Password(password)),
+            _ => prompt(&format!("Password of {user}: ")).ok_or(UsageError::NoPassword.into()),
+        }
+    }
+}
+
+/// A new password: typed twice on a terminal, or else the first line of standard input.
+pub fn new_password(user: &str) -> Result<Password, UsageError> {
+    if !io::stdin().is_terminal() {
+        let line = io::stdin().lines().next().and_then(Result::ok);
+        return line.map(Password).ok_or(UsageError::NoNewPassword);
+    }
+    let first = prompt(&format!("New password of {user}: ")).ok_or(UsageError::NoNewPassword)?;
+    prompt("Again: ")
+        .filter(|again| *again == first)
+        .ok_or(UsageError::PasswordsDiffer)
+}
+
+fn prompt(text: &str) -> Option<Password> {
+    // A script must fail, and not wait at a prompt that nobody sees.
+    io::stderr()
+        .is_terminal()
+        .then(|| rpassword::prompt_password(text).ok().map(Password))?
+}
+
+fn first_line(text: &str) -> Password {
+    Password(text.lines().next().unwrap_or_default().to_owned())
+}

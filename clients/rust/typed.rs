@@ -1,0 +1,143 @@
+//! A bucket of typed values, and read-modify-write.
+
+use bytes::Bytes;
+
+use crate::codec::Codec;
+use crate::{Bucket, Conflict, Context, Error, RequestError, Written};
+
+/// The most rounds of one update. Each round merges up to a whole reply of siblings.
+const ROUNDS_MAX: usize = 32;
+
+/// A bucket whose values have a type, from [`Bucket::json`] or [`Bucket::typed`]. Requests use the bucket's quorums.
+#[derive(Clone, Debug)]
+pub struct Typed<C> {
+    pub(crate) bucket: Bucket,
+    pub(crate) codec: C,
+}
+
+/// The decoded values of a key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TypedObject<T> {
+    /// The siblings; none if the key does not exist.
+    pub values: Vec<T>,
+    /// The context that covers all these values.
+    pub context: Context,
+}
+
+impl<T> TypedObject<T> {
+    /// The key's value; `None` if the key does not exist, and an error if the key has siblings.
+    pub fn value(&self) -> Result<Option<&T>, Conflict> {
+        Conflict::check(&self.values)
+    }
+}
+
+/// The result of an update.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Updated<T> {
+    /// The value that was written.
+    pub value: T,
+    /// The context that covers this value.
+    pub context: Context,
+}
+
+impl<C: Codec> Typed<C> {
+    /// The bucket of bytes, for deletes, listings and requests with options.
+    pub fn bytes(&self) -> &Bucket {
+        &self.bucket
+    }
+
+    /// Reads a key. Fails with [`Error::Codec`] if any sibling can't be decoded.
+    pub async fn get(&self, key: impl AsRef<[u8]>) -> Result<TypedObject<C::Value>, Error> {
+        let object = self.bucket.get(key).await?;
+        let values = self.decode(object.values.into_iter().map(|value| value.bytes))?;
+        Ok(TypedObject {
+            values,
+            context: object.context,
+        })
+    }
+
+    /// Replaces the values that `context` covers. With `Context::default()` the value becomes a sibling.
+    pub async fn put(
+        &self,
+        key: impl AsRef<[u8]>,
+        value: &C::Value,
+        context: impl Into<Context>,
+    ) -> Result<Written, Error> {
+        let bytes = self.codec.encode(value).map_err(|cause| Error::Codec {
+            cause: cause.into(),
+        })?;
+        self.bucket
+            .put(key, bytes)
+            .content_type(C::CONTENT_TYPE)
+            .context(context)
+            .await
+    }
+
+    /// Reads a key, merges its siblings, changes the value, and replaces what was read (Voldemort's `applyUpdate`).
+    ///
+    /// `resolve` gets two or more siblings, in any order. `change` gets `None` for a missing key. Both run again if the
+    /// write is refused for a conflict, but never after a write that may have been applied. An update is not atomic:
+    /// two concurrent updates become siblings, which the next update merges.
+    pub async fn update(
+        &self,
+        key: impl AsRef<[u8]>,
+        mut resolve: impl FnMut(Vec<C::Value>) -> C::Value,
+        mut change: impl FnMut(Option<C::Value>) -> C::Value,
+    ) -> Result<Updated<C::Value>, Error> {
+        let key = key.as_ref();
+        let mut merge = |mut values: Vec<C::Value>| {
+            if values.len() > 1 {
+                Some(resolve(values))
+            } else {
+                values.pop()
+            }
+        };
+        for _ in 1..ROUNDS_MAX {
+            let error = match self.round(key, &mut merge, &mut change).await {
+                Err(error) if !error.outcome_is_unknown() => error,
+                outcome => return outcome,
+            };
+            match error.refusal() {
+                Some(
+                    RequestError::TooManySiblings {
+                        values, context, ..
+                    }
+                    | RequestError::RecordTooLarge {
+                        values, context, ..
+                    },
+                ) => {
+                    let siblings =
+                        self.decode(values.iter().map(|sibling| sibling.value.clone()))?;
+                    let Some(merged) = merge(siblings) else {
+                        return Err(error);
+                    };
+                    self.put(key, &merged, Context::from_bytes(context.clone()))
+                        .await?;
+                }
+                // Another client has just created the key, in a bucket that refuses conflicts.
+                Some(RequestError::ContextRequired) => {}
+                _ => return Err(error),
+            }
+        }
+        self.round(key, &mut merge, &mut change).await
+    }
+
+    async fn round(
+        &self,
+        key: &[u8],
+        merge: &mut impl FnMut(Vec<C::Value>) -> Option<C::Value>,
+        change: &mut impl FnMut(Option<C::Value>) -> C::Value,
+    ) -> Result<Updated<C::Value>, Error> {
+        let TypedObject { values, context } = self.get(key).await?;
+        let value = change(merge(values));
+        let Written { context, .. } = self.put(key, &value, context).await?;
+        Ok(Updated { value, context })
+    }
+
+    fn decode(&self, values: impl Iterator<Item = Bytes>) -> Result<Vec<C::Value>, Error> {
+        let values: Result<_, _> = values.map(|bytes| self.codec.decode(bytes)).collect();
+        values.map_err(|cause| Error::Codec {
+            cause: cause.into(),
+        })
+    }
+}

@@ -1,0 +1,125 @@
+//! The bodies of requests and responses, within one budget of memory for all connections.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cartwheel::message::client::RequestError;
+use http_body_util::{BodyExt, Full};
+use hyper::StatusCode;
+use hyper::body::{Body, Incoming};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+use crate::problem::Problem;
+
+pub type Response = hyper::Response<Full<Bytes>>;
+
+const BUDGET_BYTES: usize = 256 * 1024 * 1024;
+
+/// A body up to this length is not counted: the limit of connections bounds the memory of such bodies.
+const UNCOUNTED_LEN: usize = 64 * 1024;
+
+const READ_TIMEOUT: Duration = Duration::from_secs(30);
+
+pub struct BodyBudget(Arc<Semaphore>);
+
+/// Bytes that count against the budget until their last reference is dropped.
+struct Counted(Bytes, #[allow(dead_code)] OwnedSemaphorePermit);
+
+impl AsRef<[u8]> for Counted {
+    fn as_ref(&self) -> &[u8] {
+        &self.0
+    }
+}
+
+impl Default for BodyBudget {
+    fn default() -> Self {
+        Self(Arc::new(Semaphore::new(BUDGET_BYTES)))
+    }
+}
+
+impl BodyBudget {
+    /// Reads a body of at most `limit` bytes. Only bytes that have arrived count against the budget.
+    pub async fn read(&self, body: Incoming, limit: usize) -> Result<Bytes, Problem> {
+        let timed_out = || {
+            Problem::new(
+                StatusCode::REQUEST_TIMEOUT,
+                "BodyTimedOut",
+                format!("no whole body within {READ_TIMEOUT:?}"),
+            )
+        };
+        tokio::time::timeout(READ_TIMEOUT, self.collect(body, limit))
+            .await
+            .map_err(|_| timed_out())?
+    }
+
+    async fn collect(&self, mut body: Incoming, limit: usize) -> Result<Bytes, Problem> {
+        let (mut bytes, mut permits) = (Vec::new(), Vec::new());
+        let too_large = || {
+            Problem::new(
+                StatusCode::PAYLOAD_TOO_LARGE,
+                "BodyTooLarge",
+                format!("the limit is {limit} bytes"),
+            )
+        };
+        if body.size_hint().lower() > limit as u64 {
+            return Err(too_large());
+        }
+        while let Some(frame) = body.frame().await {
+            let frame = frame
+                .map_err(|error| Problem::bad_request(format!("can't read the body: {error}")))?;
+            let Some(data) = frame.data_ref() else {
+                continue;
+            };
+            let len = bytes.len() + data.len();
+            if len > limit {
+                return Err(too_large());
+            }
+            if len > bytes.capacity() {
+                let capacity = len.max(2 * bytes.capacity()).min(limit);
+                permits.push(self.reserve(capacity - bytes.capacity())?);
+                bytes.reserve_exact(capacity - bytes.len());
+            }
+            // Copy at once: even a frame of one byte keeps a whole read buffer alive.
+            bytes.extend_from_slice(data);
+        }
+        Ok(bytes.into_boxed_slice().into())
+    }
+
+    /// Counts the body of a response until the client has read it.
+    pub fn hold(&self, body: Bytes) -> Result<Bytes, RequestError> {
+        Ok(match self.reserve(body.len())? {
+            Some(permit) => Bytes::from_owner(Counted(body, permit)),
+            None => body,
+        })
+    }
+
+    fn reserve(&self, len: usize) -> Result<Option<OwnedSemaphorePermit>, RequestError> {
+        let reserve = || Arc::clone(&self.0).try_acquire_many_owned(len.min(BUDGET_BYTES) as u32);
+        (len > UNCOUNTED_LEN)
+            .then(reserve)
+            .transpose()
+            .map_err(|_| RequestError::overloaded())
+    }
+}
+
+pub fn response(
+    status: StatusCode,
+    content_type: &'static str,
+    body: impl Into<Bytes>,
+) -> Response {
+    let mut response = Response::new(Full::new(body.into()));
+    *response.status_mut() = status;
+    response.headers_mut().insert(
+        hyper::header::CONTENT_TYPE,
+        hyper::header::HeaderValue::from_static(content_type),
+    );
+    response
+}
+
+pub fn to_json(value: &impl serde::Serialize) -> Bytes {
+    // No type of the API has a map whose keys are not text, so encoding can't fail.
+    serde_json::to_vec(value).unwrap_or_default().into()
+}
+
+pub const JSON: &str = "application/json";

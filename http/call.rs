@@ -1,0 +1,90 @@
+//! One request of a client who has logged in.
+
+use bytes::Bytes;
+use cartwheel::message::Message;
+use cartwheel::message::client::RequestError;
+use cartwheel_actors::{Caller, Gateway};
+use hyper::StatusCode;
+use hyper::body::Incoming;
+use hyper::http::request::Parts;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::body::{JSON, Response, response, to_json};
+use crate::problem::Problem;
+use crate::shared::Shared;
+
+/// The longest JSON body.
+const JSON_LEN_MAX: usize = 64 * 1024;
+
+pub struct Call<'a> {
+    pub shared: &'a Shared,
+    pub gateway: &'a Gateway,
+    pub caller: Caller,
+    pub head: Parts,
+    pub body: Option<Incoming>,
+    /// The parameters of the path, percent-decoded; empty if the route has none.
+    pub bucket: String,
+    pub key: Bytes,
+}
+
+impl Call<'_> {
+    pub async fn ask<M: Message>(&self, message: &M) -> Result<M::Reply, RequestError> {
+        self.gateway.ask(&self.caller, message, 0).await
+    }
+
+    pub fn query<Q: DeserializeOwned>(&self) -> Result<Q, Problem> {
+        let query = serde_urlencoded::from_str(self.head.uri.query().unwrap_or_default());
+        query.map_err(|error| Problem::bad_request(format!("invalid query: {error}")))
+    }
+
+    /// A header as text. A repeated header is refused: taking one of two contexts would be a guess.
+    pub fn header(&self, name: &str) -> Result<Option<&str>, Problem> {
+        let mut values = self.head.headers.get_all(name).iter();
+        match (values.next().map(|value| value.to_str()), values.next()) {
+            (Some(Err(_)), _) | (_, Some(_)) => Err(Problem::bad_request(format!(
+                "the header {name} must be one line of ASCII"
+            ))),
+            (value, None) => Ok(value.and_then(Result::ok)),
+        }
+    }
+
+    pub async fn bytes(&mut self, limit: usize) -> Result<Bytes, Problem> {
+        match self.body.take() {
+            Some(body) => self.shared.bodies.read(body, limit).await,
+            None => Ok(Bytes::new()),
+        }
+    }
+
+    /// The JSON object in the body. The content type is required because no HTML form can send it.
+    pub async fn json<T: DeserializeOwned>(&mut self) -> Result<T, Problem> {
+        let media_type = self
+            .header("content-type")?
+            .and_then(|value| value.split(';').next());
+        if !media_type.is_some_and(|media_type| media_type.trim().eq_ignore_ascii_case(JSON)) {
+            return Err(Problem::new(
+                StatusCode::UNSUPPORTED_MEDIA_TYPE,
+                "NotJson",
+                "set Content-Type: application/json",
+            ));
+        }
+        let body = self.bytes(JSON_LEN_MAX).await?;
+        if !body.trim_ascii_start().starts_with(b"{") {
+            return Err(Problem::bad_request("the body must be a JSON object"));
+        }
+        serde_json::from_slice(&body)
+            .map_err(|error| Problem::bad_request(format!("invalid body: {error}")))
+    }
+
+    pub fn reply(&self, status: StatusCode, value: &impl Serialize) -> Result<Response, Problem> {
+        Ok(response(
+            status,
+            JSON,
+            self.shared.bodies.hold(to_json(value))?,
+        ))
+    }
+
+    pub fn ok(&self, value: &impl Serialize) -> Result<Response, Problem> {
+        self.reply(StatusCode::OK, value)
+    }
+}

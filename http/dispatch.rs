@@ -1,0 +1,186 @@
+//! From a request to its handler: route, origin, login and permission.
+
+use std::cell::RefCell;
+use std::net::IpAddr;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use cartwheel::message::Message;
+use cartwheel::message::client::{BucketCreate, Login, Password, RequestError};
+use cartwheel::message::hello::Hello;
+use cartwheel_actors::tls::Security;
+use cartwheel_actors::{Caller, Gateway};
+use hyper::body::Incoming;
+use hyper::header::{
+    ALLOW, AUTHORIZATION, CACHE_CONTROL, CONTENT_SECURITY_POLICY, HeaderValue,
+    X_CONTENT_TYPE_OPTIONS,
+};
+use hyper::{HeaderMap, Method, Request, StatusCode};
+use percent_encoding::percent_decode_str;
+
+use crate::body::Response;
+use crate::call::Call;
+use crate::origin;
+use crate::problem::Problem;
+use crate::route::{Action, Route};
+use crate::routes::ROUTES;
+use crate::shared::Shared;
+
+/// The policy of every response but the console's: a stored value runs no script, and has an origin of its own.
+const SANDBOX: &str = "sandbox; default-src 'none'; frame-ancestors 'none'";
+
+/// The other end of a connection.
+pub struct Peer {
+    pub address: IpAddr,
+    pub security: Security,
+    /// The connection's last login with its `Authorization` header. Its later requests skip the throttle of logins, where
+    /// they would wait behind the wrong passwords of other clients at the same address.
+    pub login: RefCell<Option<(Option<HeaderValue>, Caller)>>,
+}
+
+impl Peer {
+    async fn caller(&self, gateway: &Gateway, headers: &HeaderMap) -> Result<Caller, RequestError> {
+        let header = headers.get(AUTHORIZATION);
+        let is_valid = |(own, caller): &(Option<HeaderValue>, Caller)| {
+            own.as_ref() == header && gateway.authorize(caller, Hello::KIND, None).is_ok()
+        };
+        let (header, caller) = match self.login.take().filter(is_valid) {
+            Some(known) => known,
+            None => (
+                header.cloned(),
+                gateway
+                    .login(self.address, &self.security, login(headers)?)
+                    .await?,
+            ),
+        };
+        self.login.replace(Some((header, caller.clone())));
+        Ok(caller)
+    }
+}
+
+pub async fn respond(shared: &Shared, peer: &Peer, request: Request<Incoming>) -> Response {
+    let mut response = dispatch(shared, peer, request)
+        .await
+        .unwrap_or_else(Problem::into_response);
+    let headers = response.headers_mut();
+    headers
+        .entry(CONTENT_SECURITY_POLICY)
+        .or_insert(HeaderValue::from_static(SANDBOX));
+    headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+    headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    response
+}
+
+async fn dispatch(
+    shared: &Shared,
+    peer: &Peer,
+    request: Request<Incoming>,
+) -> Result<Response, Problem> {
+    if shared.tls.is_some() && peer.security == Security::Plaintext {
+        return Err(RequestError::TlsRequired.into());
+    }
+    let (head, body) = request.into_parts();
+    let path = head.uri.path();
+    // hyper leaves the body out of the response to HEAD.
+    let method = if head.method == Method::HEAD {
+        &Method::GET
+    } else {
+        &head.method
+    };
+    let mut routes = ROUTES.iter().filter(|route| route.method == method);
+    let Some((route, (bucket, key))) =
+        routes.find_map(|route| Some((route, route.parameters(path)?)))
+    else {
+        return Ok(no_route(path));
+    };
+    let bucket = percent_decode_str(bucket).decode_utf8_lossy().into_owned();
+    let key: Vec<u8> = percent_decode_str(key).collect();
+    let (kind, handler) = match route.action {
+        Action::Open(handler) => return handler(shared, &key),
+        Action::Guarded(kind, handler) => (kind, handler),
+    };
+    // Scrapers and load balancers use names that the node does not know.
+    let is_api = path.starts_with("/api/") || path.starts_with("/v1/");
+    origin::check(
+        &head.headers,
+        (is_api && shared.tls.is_none()).then_some(&shared.hosts),
+    )?;
+    let gateway = shared.gateway()?;
+    let caller = peer.caller(gateway, &head.headers).await?;
+    // The body of a new bucket names the bucket, so `Gateway::ask` checks that permission.
+    if kind != BucketCreate::KIND {
+        gateway
+            .authorize(
+                &caller,
+                kind,
+                route.path.contains("{bucket}").then_some(&bucket),
+            )
+            .inspect_err(|error| {
+                gateway.audit_refusal(&caller, kind, error);
+            })?;
+    }
+    handler(Call {
+        shared,
+        gateway,
+        caller,
+        head,
+        body: Some(body),
+        bucket,
+        key: key.into(),
+    })
+    .await
+}
+
+fn no_route(path: &str) -> Response {
+    let routes = ROUTES
+        .iter()
+        .filter(|route| route.parameters(path).is_some());
+    let methods = routes.map(|route: &Route| {
+        if route.method == Method::GET {
+            "GET, HEAD"
+        } else {
+            route.method.as_str()
+        }
+    });
+    let methods = methods.collect::<Vec<_>>().join(", ");
+    let Some(allowed) = HeaderValue::from_str(&methods)
+        .ok()
+        .filter(|allowed| !allowed.is_empty())
+    else {
+        return Problem::new(
+            StatusCode::NOT_FOUND,
+            "UnknownPath",
+            "/api/v1/openapi.json lists all paths",
+        )
+        .into_response();
+    };
+    let mut response = Problem::new(
+        StatusCode::METHOD_NOT_ALLOWED,
+        "WrongMethod",
+        format!("use {methods}"),
+    )
+    .into_response();
+    response.headers_mut().insert(ALLOW, allowed);
+    response
+}
+
+/// The login of HTTP Basic authentication (RFC 7617).
+pub fn login(headers: &HeaderMap) -> Result<Option<Login>, RequestError> {
+    let parse = |header: &HeaderValue| {
+        let (scheme, encoded) = header.to_str().ok()?.split_once(' ')?;
+        let text = String::from_utf8(BASE64_STANDARD.decode(encoded.trim()).ok()?).ok()?;
+        let (user, password) = text
+            .split_once(':')
+            .filter(|_| scheme.eq_ignore_ascii_case("basic"))?;
+        Some(Login {
+            user: user.to_owned(),
+            password: Password(password.to_owned()),
+        })
+    };
+    let invalid = || RequestError::Unauthenticated {
+        cause: "use HTTP Basic authentication".to_owned(),
+    };
+    headers
+        .get(AUTHORIZATION)
+        .map(|header| parse(header).ok_or_else(invalid))
+        .transpose()
+}

@@ -1,0 +1,27 @@
+//! The HTTP port of a node: probes, metrics, console, admin API and key-value API (decision 78).
+//!
+//! ```text
+//!   server ─► connection ─► dispatch: route, origin, login, permission ─► routes/ ─► Gateway of the node
+//! ```
+//!
+//! The server has a thread of its own, so a blocked shard delays no probe and no scrape. `routes/` is the one table
+//! from which requests are dispatched and the OpenAPI document is generated.
+
+mod body;
+mod call;
+mod connection;
+mod dispatch;
+mod members;
+mod metrics;
+mod openapi;
+mod origin;
+mod problem;
+mod route;
+mod routes;
+mod server;
+mod shared;
+
+pub use metrics::counters_as_text;
+#[cfg(feature = "fuzzing")]
+pub use routes::fuzzing::parse_parameters;
+pub use server::{HttpServer, ListenError};

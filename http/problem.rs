@@ -1,0 +1,113 @@
+//! Errors as `application/problem+json` (RFC 9457).
+
+use cartwheel::message::client::{ErrorKind, RequestError};
+use hyper::StatusCode;
+use hyper::header::{HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use crate::body::{Response, response, to_json};
+
+pub const PROBLEM_JSON: &str = "application/problem+json";
+
+/// An error. Only the kind `OutcomeUnknown` means that a write may have been applied.
+#[derive(Clone, Debug, Serialize, JsonSchema)]
+pub struct Problem {
+    /// The name of the error, as in docs/PROTOCOL.md.
+    title: String,
+    status: u16,
+    detail: String,
+    kind: ErrorKind,
+}
+
+impl Problem {
+    /// An error of the HTTP request itself.
+    pub fn new(status: StatusCode, title: &str, detail: impl Into<String>) -> Self {
+        let kind = if status == StatusCode::FORBIDDEN {
+            ErrorKind::NotAllowed
+        } else {
+            ErrorKind::FixRequest
+        };
+        Self {
+            title: title.to_owned(),
+            status: status.as_u16(),
+            detail: detail.into(),
+            kind,
+        }
+    }
+
+    pub fn bad_request(detail: impl Into<String>) -> Self {
+        Self::new(StatusCode::BAD_REQUEST, "BadRequest", detail)
+    }
+
+    /// This error after an earlier round of the write that may have been applied.
+    pub fn in_doubt(self) -> Self {
+        Self {
+            status: StatusCode::SERVICE_UNAVAILABLE.as_u16(),
+            kind: ErrorKind::OutcomeUnknown,
+            ..self
+        }
+    }
+
+    pub fn into_response(self) -> Response {
+        let status = StatusCode::from_u16(self.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+        let mut response = response(status, PROBLEM_JSON, to_json(&self));
+        let (name, value) = match status {
+            StatusCode::UNAUTHORIZED => (
+                WWW_AUTHENTICATE,
+                r#"Basic realm="Cartwheel", charset="UTF-8""#,
+            ),
+            StatusCode::SERVICE_UNAVAILABLE => (RETRY_AFTER, "1"),
+            _ => return response,
+        };
+        response
+            .headers_mut()
+            .insert(name, HeaderValue::from_static(value));
+        response
+    }
+}
+
+impl From<RequestError> for Problem {
+    fn from(error: RequestError) -> Self {
+        Self {
+            title: name_of(&error),
+            status: status_of(&error).as_u16(),
+            detail: error.to_string(),
+            kind: error.kind(),
+        }
+    }
+}
+
+fn status_of(error: &RequestError) -> StatusCode {
+    match error {
+        RequestError::Unauthenticated { .. } => StatusCode::UNAUTHORIZED,
+        RequestError::TlsRequired => StatusCode::BAD_REQUEST,
+        RequestError::UnknownBucket { .. } => StatusCode::NOT_FOUND,
+        RequestError::ValueTooLarge { .. } => StatusCode::PAYLOAD_TOO_LARGE,
+        RequestError::ContextRequired => StatusCode::PRECONDITION_REQUIRED,
+        RequestError::LayoutRefused { .. } => StatusCode::CONFLICT,
+        RequestError::DiskFull { .. } => StatusCode::INSUFFICIENT_STORAGE,
+        _ => match error.kind() {
+            ErrorKind::Retry | ErrorKind::RetryElsewhere | ErrorKind::OutcomeUnknown => {
+                StatusCode::SERVICE_UNAVAILABLE
+            }
+            ErrorKind::FixRequest => StatusCode::BAD_REQUEST,
+            ErrorKind::Conflict => StatusCode::CONFLICT,
+            ErrorKind::NotAllowed => StatusCode::FORBIDDEN,
+        },
+    }
+}
+
+/// The name of the variant: the first word of its `Debug` text, without formatting the siblings that may follow.
+fn name_of(error: &RequestError) -> String {
+    struct FirstWord(String);
+    impl std::fmt::Write for FirstWord {
+        fn write_str(&mut self, word: &str) -> std::fmt::Result {
+            self.0.push_str(word);
+            Err(std::fmt::Error)
+        }
+    }
+    let mut name = FirstWord(String::new());
+    let _ = std::fmt::write(&mut name, format_args!("{error:?}"));
+    name.0
+}

@@ -1,0 +1,45 @@
+//! The table of routes.
+
+mod admin;
+mod console;
+#[cfg(feature = "fuzzing")]
+pub mod fuzzing;
+mod health;
+mod keys;
+mod new_bucket;
+mod options;
+mod values;
+mod writes;
+
+use std::sync::LazyLock;
+
+use bytes::Bytes;
+use hyper::{Method, StatusCode};
+
+use crate::body::{JSON, response, to_json};
+use crate::openapi;
+use crate::route::{Action, Content, Route};
+
+/// The key-value API comes first, since a request is compared with the routes in order.
+pub static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
+    let document = Action::Open(|_, _| Ok(response(StatusCode::OK, JSON, OPENAPI.clone())));
+    let document = Route::new(
+        Method::GET,
+        "/api/v1/openapi.json",
+        "This document",
+        document,
+    );
+    let document = document.responds(200, "Success.", Content::of(JSON));
+    let groups = [
+        keys::routes(),
+        writes::routes(),
+        health::routes(),
+        admin::queries(),
+        admin::commands(),
+        console::routes(),
+        vec![document],
+    ];
+    groups.into_iter().flatten().collect()
+});
+
+static OPENAPI: LazyLock<Bytes> = LazyLock::new(|| to_json(&openapi::document(&ROUTES)));

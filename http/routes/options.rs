@@ -1,0 +1,97 @@
+//! The query parameters and headers of the key-value API.
+
+use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD, Engine};
+use bytes::Bytes;
+use cartwheel::message::client::QuorumOptions;
+use cartwheel::quorum::QuorumKind;
+use hyper::header::HeaderValue;
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+use crate::body::Response;
+use crate::call::Call;
+use crate::problem::Problem;
+
+pub const CONTEXT: &str = "cartwheel-context";
+
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct KeyQuery {
+    /// The replicas that must reply to a read.
+    r: Option<QuorumKind>,
+    /// The replicas that must acknowledge a write.
+    w: Option<QuorumKind>,
+    /// The replies to a read that must come from owners.
+    pr: u8,
+    /// The acknowledgements that must come from owners.
+    pw: u8,
+    /// The acknowledgements that must be synced to disk.
+    dw: u8,
+    /// Count only owners, and no fallbacks.
+    strict: bool,
+    /// Accept "not found" from fallbacks alone.
+    notfound_ok: bool,
+    /// The timeout in milliseconds, at most 60000; zero is the node's default.
+    pub timeout_ms: u32,
+    /// The encoding of the key in the path, for keys such as `..`, which clients remove from a path.
+    encoding: Option<Encoding>,
+}
+
+#[derive(Clone, Copy, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+enum Encoding {
+    Base64url,
+}
+
+impl KeyQuery {
+    pub fn options(&self) -> QuorumOptions {
+        let Self {
+            pr,
+            pw,
+            dw,
+            strict,
+            notfound_ok,
+            ..
+        } = *self;
+        QuorumOptions {
+            r: self.r.unwrap_or_default(),
+            w: self.w.unwrap_or_default(),
+            pr,
+            pw,
+            dw,
+            strict,
+            notfound_ok,
+            explain: false,
+        }
+    }
+
+    pub fn key(&self, call: &Call<'_>) -> Result<Bytes, Problem> {
+        match self.encoding {
+            Some(Encoding::Base64url) => decoded(&BASE64_URL_SAFE_NO_PAD, &call.key, "the key"),
+            None => Ok(call.key.clone()),
+        }
+    }
+}
+
+pub fn decoded(engine: &impl Engine, text: &[u8], name: &str) -> Result<Bytes, Problem> {
+    let bytes = engine
+        .decode(text)
+        .map_err(|error| Problem::bad_request(format!("{name} is not valid base64: {error}")))?;
+    Ok(bytes.into())
+}
+
+/// The context of a request; empty if it has none.
+pub fn context_of(call: &Call<'_>) -> Result<Bytes, Problem> {
+    decoded(
+        &BASE64_STANDARD,
+        call.header(CONTEXT)?.unwrap_or_default().as_bytes(),
+        "Cartwheel-Context",
+    )
+}
+
+pub fn with_context(mut response: Response, context: &[u8]) -> Response {
+    if let Ok(value) = HeaderValue::try_from(BASE64_STANDARD.encode(context)) {
+        response.headers_mut().insert(CONTEXT, value);
+    }
+    response
+}

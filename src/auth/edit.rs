@@ -1,0 +1,189 @@
+//! Changes of users.
+
+use std::collections::BTreeMap;
+
+use super::{PasswordHash, User, Users, node_of};
+use crate::bucket::is_plain_name;
+use crate::layout::Epoch;
+use crate::limits::{GRANTS_MAX, PASSWORD_LEN_MAX, PASSWORD_LEN_MIN, USERS_MAX};
+use crate::message::client::{
+    ALL_BUCKETS, Grant, Password, RequestError, Role, UserChange, UserEdit,
+};
+
+/// A change with the hash of its password, if it sets one.
+#[derive(Debug)]
+pub struct HashedChange {
+    pub change: UserChange,
+    pub hash: Option<PasswordHash>,
+}
+
+impl Users {
+    /// Checks a change once, before its first proposal. Returns the password that the caller has to hash.
+    pub fn check<'a>(
+        &self,
+        UserChange { name, change }: &'a UserChange,
+    ) -> Result<Option<&'a Password>, RequestError> {
+        if !is_plain_name(name) || node_of(name).is_some() {
+            return Err(bad(
+                "a name has 1 to 64 letters, digits, '-', '_' or '.', and is not the name of a node",
+            ));
+        }
+        match (change, self.get(name)) {
+            (UserEdit::Add { grants, .. }, _) if grants.len() > GRANTS_MAX => {
+                Err(too_many_grants())
+            }
+            (UserEdit::Add { password, grants }, _) => {
+                grants.iter().try_for_each(check_grant)?;
+                password.as_ref().map(check_password).transpose()
+            }
+            (_, None) => Err(missing(name)),
+            (UserEdit::Password(_), _) if self.is_last_certificate_admin(name) => {
+                Err(bad(format!(
+                    "{name} is the only admin who logs in by certificate, and so the way in if passwords are lost: add another user with a password"
+                )))
+            }
+            (UserEdit::Password(password), _) => check_password(password).map(Some),
+            (UserEdit::Grant(Grant { bucket, role }), Some(user))
+                if bucket != ALL_BUCKETS && user.roles.get(ALL_BUCKETS) > Some(role) =>
+            {
+                Err(covered(name))
+            }
+            (UserEdit::Grant(grant), _) => check_grant(grant).map(|()| None),
+            (UserEdit::Revoke { bucket }, Some(user)) => {
+                check_revocation(name, user, bucket).map(|()| None)
+            }
+            (UserEdit::Delete, _) => Ok(None),
+        }
+    }
+
+    fn is_last_certificate_admin(&self, name: &str) -> bool {
+        let admins = self
+            .0
+            .iter()
+            .filter(|(_, user)| user.password.is_none() && user.has(Role::Admin, ALL_BUCKETS));
+        admins.map(|(name, _)| name).eq([name])
+    }
+
+    fn check_limits(&self) -> Result<(), RequestError> {
+        if self.0.len() > USERS_MAX {
+            return Err(bad(format!("limit of {USERS_MAX} users reached")));
+        }
+        if self.0.values().any(|user| user.roles.len() > GRANTS_MAX) {
+            return Err(too_many_grants());
+        }
+        if !self
+            .0
+            .values()
+            .any(|user| user.has(Role::Admin, ALL_BUCKETS))
+        {
+            return Err(bad(
+                "no admin would be left: first grant another user the role admin on all buckets",
+            ));
+        }
+        Ok(())
+    }
+}
+
+impl HashedChange {
+    /// The layout with this change; `None` if `epoch` has the change already.
+    pub fn next(&self, epoch: &Epoch) -> Result<Option<Epoch>, RequestError> {
+        let mut users = epoch.metadata.users.clone();
+        self.apply(&mut users, epoch.metadata.revision.saturating_add(1))?;
+        users.check_limits()?;
+        Ok((users != epoch.metadata.users)
+            .then(|| epoch.revised(|metadata| metadata.users = users)))
+    }
+
+    fn apply(&self, Users(users): &mut Users, since: u32) -> Result<(), RequestError> {
+        let UserChange { name, change } = &self.change;
+        match (change, users.get_mut(name)) {
+            (UserEdit::Add { grants, .. }, None) => {
+                users.insert(
+                    name.clone(),
+                    User {
+                        password: self.hash.clone(),
+                        since,
+                        roles: roles(grants),
+                    },
+                );
+            }
+            // The salt makes a hash unique to its request.
+            (UserEdit::Add { grants, .. }, Some(user))
+                if user.password == self.hash && user.roles == roles(grants) => {}
+            (UserEdit::Add { .. }, Some(_)) => return Err(bad(format!("{name} exists already"))),
+            (UserEdit::Delete, _) => drop(users.remove(name)),
+            (_, None) => return Err(missing(name)),
+            (UserEdit::Password(_), Some(user)) if user.password == self.hash => {}
+            (UserEdit::Password(_), Some(user)) => {
+                (user.password, user.since) = (self.hash.clone(), since)
+            }
+            (UserEdit::Grant(Grant { bucket, role }), Some(user)) => {
+                user.roles.insert(bucket.clone(), *role);
+            }
+            (UserEdit::Revoke { bucket }, Some(user)) => user
+                .roles
+                .retain(|own, _| own != bucket && bucket != ALL_BUCKETS),
+        }
+        Ok(())
+    }
+}
+
+fn roles(grants: &[Grant]) -> BTreeMap<String, Role> {
+    grants
+        .iter()
+        .map(|grant| (grant.bucket.clone(), grant.role))
+        .collect()
+}
+
+fn check_password(password: &Password) -> Result<&Password, RequestError> {
+    match password.0.len() {
+        PASSWORD_LEN_MIN..=PASSWORD_LEN_MAX => Ok(password),
+        _ => Err(bad(format!(
+            "a password has {PASSWORD_LEN_MIN} to {PASSWORD_LEN_MAX} bytes"
+        ))),
+    }
+}
+
+fn check_grant(Grant { bucket, .. }: &Grant) -> Result<(), RequestError> {
+    match bucket == ALL_BUCKETS || is_plain_name(bucket) {
+        true => Ok(()),
+        false => Err(bad(
+            "a role is granted on the name of one bucket, or on * for all buckets",
+        )),
+    }
+}
+
+/// Refuses a revocation that would change nothing: the operator would believe that the access has ended.
+fn check_revocation(name: &str, user: &User, bucket: &str) -> Result<(), RequestError> {
+    match user.roles.get(bucket) {
+        _ if bucket == ALL_BUCKETS => return Ok(()),
+        Some(role) if user.has(*role, ALL_BUCKETS) => return Err(covered(name)),
+        Some(_) => return Ok(()),
+        None => {}
+    }
+    let buckets: Vec<&str> = user.roles.keys().map(String::as_str).collect();
+    Err(bad(format!(
+        "{name} has no role on just that bucket, but on [{}]",
+        buckets.join(", ")
+    )))
+}
+
+fn covered(name: &str) -> RequestError {
+    bad(format!(
+        "{name} would keep the access by a role on all buckets: revoke all roles, and grant them by bucket"
+    ))
+}
+
+fn too_many_grants() -> RequestError {
+    bad(format!("a user has roles on at most {GRANTS_MAX} buckets"))
+}
+
+fn missing(name: &str) -> RequestError {
+    bad(format!("there is no user {name}"))
+}
+
+fn bad(cause: impl Into<String>) -> RequestError {
+    RequestError::BadUser {
+        cause: cause.into(),
+    }
+}

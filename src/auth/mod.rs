@@ -1,0 +1,16 @@
+//! Users, roles, and the check of a request against the permission column of the message table (decision 77).
+//!
+//! Certificates and password hashes are verified by the shell, which passes the results in.
+
+mod edit;
+mod principal;
+mod request;
+mod users;
+
+pub use edit::HashedChange;
+pub use principal::{Principal, node_of};
+pub use request::{audited, bucket_of};
+pub use users::{PasswordHash, User, Users};
+
+#[cfg(test)]
+mod tests;

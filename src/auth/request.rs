@@ -1,0 +1,52 @@
+//! What authorization and the audit log need to know of an encoded request.
+
+use std::fmt::Debug;
+
+use crate::message::client::{
+    BucketCreate, JobsChange, LayoutCommit, LayoutStage, List, Locate, MemberChange, RequestError,
+    Tombstone, UserChange,
+};
+use crate::message::{Access, Kind, Message, decode};
+
+/// The most characters of a command in the audit log: enough for a user with the most grants.
+const AUDITED_LEN_MAX: usize = 8192;
+
+/// The bucket that a request off the hot path names. A kind that is missing here needs its role on all buckets.
+pub fn bucket_of(kind: Kind, body: &[u8]) -> Result<Option<String>, RequestError> {
+    let bucket = match kind {
+        List::KIND => decode(kind, body).map(|List { bucket, .. }| bucket),
+        Locate::KIND => decode(kind, body).map(|Locate { bucket, .. }| bucket),
+        Tombstone::KIND => decode(kind, body).map(|Tombstone { bucket, .. }| bucket),
+        BucketCreate::KIND => decode(kind, body).map(|BucketCreate { bucket }| bucket.name),
+        _ => return Ok(None),
+    };
+    bucket.map(Some).map_err(|error| RequestError::Malformed {
+        kind: kind.0,
+        cause: error.cause,
+    })
+}
+
+/// An administrative command with its arguments, on one line and without passwords. `None` for a query.
+pub fn audited(kind: Kind, body: &[u8]) -> Option<String> {
+    let entry = kind.entry().filter(|entry| entry.access == Access::Write)?;
+    let command = match kind {
+        BucketCreate::KIND => shown::<BucketCreate>(body),
+        JobsChange::KIND => shown::<JobsChange>(body),
+        LayoutCommit::KIND => shown::<LayoutCommit>(body),
+        LayoutStage::KIND => shown::<LayoutStage>(body),
+        MemberChange::KIND => shown::<MemberChange>(body),
+        UserChange::KIND => shown::<UserChange>(body),
+        _ => None,
+    };
+    Some(command.unwrap_or_else(|| entry.name.to_owned()))
+}
+
+fn shown<M: Message + Debug>(body: &[u8]) -> Option<String> {
+    let command: M = decode(M::KIND, body).ok()?;
+    Some(
+        format!("{command:?}")
+            .chars()
+            .take(AUDITED_LEN_MAX)
+            .collect(),
+    )
+}

@@ -1,0 +1,147 @@
+//! The users of a cluster, as its metadata stores them.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Principal, node_of};
+use crate::limits::BUCKET_NAME_LEN_MAX;
+use crate::message::client::{ALL_BUCKETS, Grant, RequestError, Role, UserDescription};
+use crate::message::{Kind, Permission};
+
+/// An argon2id hash with its salt and parameters, as a PHC string. `Debug` does not show it.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct PasswordHash(pub String);
+
+impl fmt::Debug for PasswordHash {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str("…")
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct User {
+    /// `None` if the user logs in with a client certificate.
+    pub password: Option<PasswordHash>,
+    /// The metadata revision that added the user or set the password. Logins from before that revision have ended.
+    pub since: u32,
+    /// Roles by the name of the bucket, or by `*`.
+    pub roles: BTreeMap<String, Role>,
+}
+
+impl User {
+    pub(super) fn has(&self, role: Role, bucket: &str) -> bool {
+        let granted = |bucket| self.roles.get(bucket).is_some_and(|own| *own >= role);
+        granted(ALL_BUCKETS) || granted(bucket)
+    }
+
+    pub fn grants(&self) -> Vec<Grant> {
+        let grant = |(bucket, role): (&String, &Role)| Grant {
+            bucket: bucket.clone(),
+            role: *role,
+        };
+        self.roles.iter().map(grant).collect()
+    }
+}
+
+/// Users by name.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Users(pub(super) BTreeMap<String, User>);
+
+impl Default for Users {
+    /// A new cluster has the user `admin`, who logs in with a client certificate.
+    fn default() -> Self {
+        let roles = BTreeMap::from([(ALL_BUCKETS.to_owned(), Role::Admin)]);
+        let admin = User {
+            password: None,
+            since: 0,
+            roles,
+        };
+        Self(BTreeMap::from([(Self::FIRST.to_owned(), admin)]))
+    }
+}
+
+impl Users {
+    /// The name of a new cluster's only user.
+    pub const FIRST: &str = "admin";
+
+    pub fn get(&self, name: &str) -> Option<&User> {
+        self.0.get(name)
+    }
+
+    pub fn describe(&self) -> Vec<UserDescription> {
+        let describe = |(name, user): (&String, &User)| UserDescription {
+            name: name.clone(),
+            has_password: user.password.is_some(),
+            grants: user.grants(),
+        };
+        self.0.iter().map(describe).collect()
+    }
+
+    /// The node or user that a verified certificate with this common name logs in.
+    pub fn of_certificate(&self, common_name: &str) -> Result<Principal, RequestError> {
+        if let Some(node) = node_of(common_name) {
+            return Ok(Principal::Node(node));
+        }
+        match self.get(common_name) {
+            Some(User {
+                password: None,
+                since,
+                ..
+            }) => Ok(Principal::User {
+                name: common_name.to_owned(),
+                since: *since,
+            }),
+            _ => Err(RequestError::Unauthenticated {
+                cause: format!("{common_name:?} is not a user who logs in with a certificate"),
+            }),
+        }
+    }
+
+    /// Checks that a client may send a message of this kind. `bucket` is the bucket that the message names.
+    ///
+    /// Every request is checked against the current users, so a revocation reaches open connections.
+    pub fn authorize(
+        &self,
+        principal: &Principal,
+        kind: Kind,
+        bucket: Option<&str>,
+    ) -> Result<(), RequestError> {
+        let user = match principal {
+            Principal::Anonymous => return Ok(()),
+            Principal::Node(_) => None,
+            Principal::User { name, since } => Some(self.logged_in(name, *since)?),
+        };
+        // An extension can read and write every bucket.
+        let role = match kind
+            .entry()
+            .map_or(Permission::Write, |entry| entry.permission)
+        {
+            Permission::Open | Permission::Monitor => return Ok(()),
+            Permission::Join if user.is_none() => return Ok(()),
+            Permission::Peer => return Err(RequestError::UnknownKind { kind: kind.0 }),
+            Permission::Read => Role::Read,
+            Permission::Write => Role::Write,
+            Permission::Admin | Permission::Join => Role::Admin,
+        };
+        let bucket = bucket.unwrap_or(ALL_BUCKETS);
+        if user.is_some_and(|user| user.has(role, bucket)) {
+            return Ok(());
+        }
+        Err(RequestError::Forbidden {
+            user: principal.to_string(),
+            role,
+            bucket: bucket.chars().take(BUCKET_NAME_LEN_MAX).collect(),
+        })
+    }
+
+    fn logged_in(&self, name: &str, since: u32) -> Result<&User, RequestError> {
+        let user = self.get(name).filter(|user| user.since == since);
+        user.ok_or_else(|| RequestError::Unauthenticated {
+            cause: format!("{name} was deleted, or has a new password: log in again"),
+        })
+    }
+}

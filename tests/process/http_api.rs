@@ -1,0 +1,163 @@
+//! The key-value API and the probes, on a cluster without TLS.
+
+use cartwheel_client::TcpConnect;
+use serde_json::json;
+
+use crate::cluster::Cluster;
+use crate::command::run;
+use crate::http::{address_of, send};
+use crate::secure::eventually;
+
+const KEY: &str = "/v1/buckets/default/keys/a/%FF%00";
+
+#[tokio::test]
+async fn values_siblings_retries_and_errors() {
+    let cluster = Cluster::start().await;
+    let address = address_of(&cluster.endpoint(1));
+    let http = async |line: &str, headers: &[&str], body: &str| {
+        send(&TcpConnect, &address, line, headers, body.as_bytes()).await
+    };
+    let [get, put, delete] = ["GET", "PUT", "DELETE"].map(|method| format!("{method} {KEY}"));
+    assert_eq!(http(&get, &[], "").await.problem(), "404 NotFound");
+
+    let html = ["Content-Type: text/html", "Idempotency-Key: one"];
+    for _ in 0..2 {
+        assert_eq!(
+            http(&format!("{put}?w=all"), &html, "<b>").await.status,
+            204
+        );
+    }
+    let one = http(&get, &[], "").await;
+    assert_eq!(
+        (one.status, one.header("content-type"), &one.body[..]),
+        (200, "text/html", &b"<b>"[..])
+    );
+    assert!(
+        one.header("content-security-policy")
+            .starts_with("sandbox;")
+    );
+    let head = http(
+        "HEAD /v1/buckets/default/keys/YS__AA?encoding=base64url&r=2",
+        &[],
+        "",
+    )
+    .await;
+    assert_eq!(
+        (head.status, head.header("content-length"), head.body.len()),
+        (200, "3", 0)
+    );
+    let native = cluster
+        .client()
+        .await
+        .bucket("default")
+        .get(b"a/\xff\0")
+        .await
+        .unwrap();
+    assert_eq!(native.value().unwrap().unwrap(), "<b>");
+
+    // The same idempotency key with another value is another write.
+    http(&put, &html, "<i>").await;
+    let two = http(&get, &[], "").await;
+    assert_eq!(
+        (two.status, two.json()["values"].as_array().unwrap().len()),
+        (300, 2)
+    );
+    let merged = http(
+        &put,
+        &[&format!(
+            "Cartwheel-Context: {}",
+            two.header("cartwheel-context")
+        )],
+        "both",
+    )
+    .await;
+    assert_eq!(http(&get, &[], "").await.body, b"both");
+    assert_eq!(
+        http("GET /v1/buckets/default/keys", &[], "").await.json()["keys"],
+        json!([{ "base64": "YS//AA==" }])
+    );
+    assert_eq!(
+        http(&delete, &[], "").await.problem(),
+        "428 ContextRequired"
+    );
+    http(
+        &delete,
+        &[&format!(
+            "Cartwheel-Context: {}",
+            merged.header("cartwheel-context")
+        )],
+        "",
+    )
+    .await;
+    assert_eq!(http(&get, &[], "").await.status, 404);
+
+    for (line, header, problem) in [
+        (&*format!("{get}?r=4"), "Accept: */*", "400 BadQuorum"),
+        (&format!("{get}?quorum=1"), "Accept: */*", "400 BadRequest"),
+        (&put, "Cartwheel-Context: AAAA", "400 BadContext"),
+        (&put, "Content-Length: 99999999", "413 BodyTooLarge"),
+        (&put, "If-None-Match: *", "400 BadRequest"),
+        (&put, "Origin: http://other.test", "403 ForeignOrigin"),
+        (&get, "Sec-Fetch-Site: same-site", "403 ForeignOrigin"),
+        (&get, "Host: other.test", "403 ForeignHost"),
+        (
+            "GET /v1/buckets/none/keys/a",
+            "Accept: */*",
+            "404 UnknownBucket",
+        ),
+        (
+            "POST /api/v1/cluster/cancel",
+            "Content-Type: text/plain",
+            "415 NotJson",
+        ),
+        ("PATCH /metrics", "Accept: */*", "405 WrongMethod"),
+    ] {
+        assert_eq!(http(line, &[header], "").await.problem(), problem, "{line}");
+    }
+
+    let json = ["Content-Type: application/json"];
+    let created = http(
+        "POST /api/v1/buckets",
+        &json,
+        r#"{"name":"cache","w":"all","conflict":"lww"}"#,
+    )
+    .await;
+    assert_eq!(created.json()["bucket"]["w"], 3);
+    for value in ["z", "a", "m", "b"] {
+        http("PUT /v1/buckets/cache/keys/k", &[], value).await;
+        assert_eq!(
+            http("GET /v1/buckets/cache/keys/k", &[], "").await.body,
+            value.as_bytes()
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_stop_is_safe_only_while_the_other_nodes_are_up() {
+    let mut cluster = Cluster::start().await;
+    let (endpoint, address) = (cluster.endpoint(1), address_of(&cluster.endpoint(1)));
+    let get =
+        async |path: &str| send(&TcpConnect, &address, &format!("GET {path}"), &[], b"").await;
+    let check = ["health", "--safe-to-stop", "1", "--endpoint", &endpoint];
+    eventually(async || (get("/health/safe-to-stop").await.status == 200).then_some(())).await;
+
+    cluster.kill(3).await;
+    assert_eq!(get("/health/safe-to-stop").await.status, 503);
+    assert_eq!(get("/health/cluster").await.json()["verdict"], "degraded");
+    let refused = run(&check).await;
+    assert!(
+        refused.code == Some(3) && refused.stdout.contains("node-3"),
+        "{refused:?}"
+    );
+    let unavailable = get("/v1/buckets/default/keys/k?r=all&strict=true").await;
+    assert_eq!(
+        (unavailable.status, unavailable.header("retry-after")),
+        (503, "1")
+    );
+
+    cluster.start_node(3);
+    assert_eq!(
+        run(&[&check[..], &["--wait"]].concat()).await.ok(),
+        "node-1 is safe to stop\n"
+    );
+}

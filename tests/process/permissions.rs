@@ -1,0 +1,363 @@
+//! Every message and every route, against no user, a wrong bucket and each role.
+//!
+//! The rows come from the message table and the OpenAPI document. The expected users are written here, apart from the
+//! permission column, and a row that is not written here must be for admins alone.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+
+use bytes::Bytes;
+use cartwheel::message::client::{
+    BucketCreate, Delete, DeleteBatch, Get, GetBatch, List, Locate, Outcomes, Put, PutBatch,
+};
+use cartwheel::message::hello::PeerKind;
+use cartwheel::message::{Kind, Path, Sender, TABLE, decode, encode};
+use cartwheel_client::{
+    BucketPolicy, ErrorKind, Password, RequestError, RequestId, Role, UserEdit,
+};
+
+use crate::http::{address_of, basic, send};
+use crate::secure::{PASSWORD, Raw, Secure, eventually};
+
+/// Each user may do what the users before it may. All requests name the bucket `default`.
+const USERS: [(&str, Option<(Role, &str)>); 6] = [
+    ("monitor", None),
+    ("elsewhere", Some((Role::Admin, "other"))),
+    ("reader", Some((Role::Read, "default"))),
+    ("writer", Some((Role::Write, "default"))),
+    ("owner", Some((Role::Admin, "default"))),
+    ("root", Some((Role::Admin, "*"))),
+];
+
+fn first_user_of_message(name: &str) -> &'static str {
+    match name {
+        "BucketList" | "Status" | "Ring" | "Hints" | "Counters" | "Repair" | "Cluster"
+        | "LayoutHistory" | "Jobs" => "monitor",
+        "Get" | "GetBatch" | "List" | "Locate" | "Tombstone" => "reader",
+        "Put" | "PutBatch" | "Delete" | "DeleteBatch" => "writer",
+        "BucketCreate" => "owner",
+        _ => "root",
+    }
+}
+
+/// `None` for a route without a login.
+fn first_user_of_route(method: &str, path: &str) -> Option<&'static str> {
+    Some(match (method, path) {
+        (_, "/health/live" | "/health/ready" | "/api/v1/openapi.json") => return None,
+        ("get", _) if path.contains("{bucket}") => "reader",
+        (_, "/v1/buckets/{bucket}/keys/{key}") => "writer",
+        ("post", "/api/v1/buckets") => "owner",
+        (_, "/api/v1/users" | "/api/v1/cluster/plan") => "root",
+        ("get", _) => "monitor",
+        _ => "root",
+    })
+}
+
+fn may(user: &str, first: &str) -> bool {
+    USERS
+        .iter()
+        .skip_while(|(name, _)| *name != first)
+        .any(|(name, _)| *name == user)
+}
+
+/// A body that names the bucket. Other bodies are malformed, so that a permitted command changes nothing.
+fn body_of(name: &str) -> Bytes {
+    let (bucket, key, context, options) = (
+        || "default".to_owned(),
+        || Bytes::from("key"),
+        Bytes::new,
+        Default::default(),
+    );
+    let (request, issued) = (RequestId::new(1), None);
+    let get = Get {
+        bucket: bucket(),
+        key: key(),
+        context: context(),
+        options,
+    };
+    let put = Put {
+        bucket: bucket(),
+        key: key(),
+        value: key(),
+        context: context(),
+        request,
+        attributes: None,
+        options,
+        issued,
+    };
+    let delete = Delete {
+        bucket: bucket(),
+        key: key(),
+        context: context(),
+        request,
+        options,
+        issued,
+    };
+    match name {
+        "Get" => encode(&get),
+        "Put" => encode(&put),
+        "Delete" => encode(&delete),
+        "GetBatch" => encode(&GetBatch { items: vec![get] }),
+        "PutBatch" => encode(&PutBatch { items: vec![put] }),
+        "DeleteBatch" => encode(&DeleteBatch {
+            items: vec![delete],
+        }),
+        "List" => encode(&List {
+            bucket: bucket(),
+            cursor: context(),
+            limit: 1,
+        }),
+        "Locate" | "Tombstone" => encode(&Locate {
+            bucket: bucket(),
+            key: key(),
+        }),
+        "BucketCreate" => encode(&BucketCreate {
+            bucket: BucketPolicy::default_bucket(3),
+        }),
+        _ => encode(&true),
+    }
+}
+
+async fn with_users() -> Secure {
+    let secure = Secure::start().await;
+    for (name, grant) in USERS {
+        secure.add(name, grant).await;
+    }
+    secure
+}
+
+fn client() -> PeerKind {
+    PeerKind::Client("test".to_owned())
+}
+
+#[tokio::test]
+async fn no_message_and_no_route_has_a_hole() {
+    let secure = with_users().await;
+    check_messages(&secure).await;
+    check_routes(&secure).await;
+    let log = secure.cluster.logged(1);
+    assert!(
+        log.lines().any(|line| line.contains("audit")
+            && line.contains("user=reader")
+            && line.contains("LayoutCommit")),
+        "{log}"
+    );
+}
+
+async fn check_messages(secure: &Secure) {
+    let endpoint = secure.cluster.endpoint(1);
+    let nobody = Raw::open(&secure.tls, &endpoint)
+        .await
+        .hello(client(), None)
+        .await;
+    assert!(
+        matches!(nobody, Err(RequestError::Unauthenticated { .. })),
+        "{nobody:?}"
+    );
+    for entry in TABLE.iter().filter(|entry| entry.path != Path::Handshake) {
+        let without_hello = Raw::open(&secure.tls, &endpoint)
+            .await
+            .ask(entry.kind, body_of(entry.name))
+            .await;
+        assert_eq!(without_hello, Err(RequestError::HelloExpected));
+    }
+    for (user, _) in USERS {
+        let mut raw = Raw::open(&secure.tls, &endpoint).await;
+        raw.hello(client(), Some(user)).await.unwrap();
+        for entry in TABLE.iter().filter(|entry| entry.path != Path::Handshake) {
+            let error = match raw.ask(entry.kind, body_of(entry.name)).await {
+                Ok(body) if entry.path == Path::Batch => {
+                    decode::<Outcomes<serde::de::IgnoredAny>>(Kind(0), &body)
+                        .unwrap()
+                        .items
+                        .remove(0)
+                        .err()
+                }
+                outcome => outcome.err(),
+            };
+            if entry.sender == Sender::Node {
+                assert_eq!(
+                    error,
+                    Some(RequestError::UnknownKind { kind: entry.kind.0 })
+                );
+                continue;
+            }
+            let is_forbidden = matches!(error, Some(RequestError::Forbidden { .. }));
+            assert_eq!(
+                !is_forbidden,
+                may(user, first_user_of_message(entry.name)),
+                "{} by {user}: {error:?}",
+                entry.name
+            );
+        }
+    }
+}
+
+async fn check_routes(secure: &Secure) {
+    let address = address_of(&secure.cluster.endpoint(1));
+    let document = send(&secure.tls, &address, "GET /api/v1/openapi.json", &[], b"")
+        .await
+        .json();
+    let paths = document["paths"].as_object().unwrap();
+    assert!(paths.len() > 20);
+    for (path, methods) in paths {
+        for method in methods.as_object().unwrap().keys() {
+            let line = format!(
+                "{} {}",
+                method.to_uppercase(),
+                path.replace("{bucket}", "default").replace("{key}", "key")
+            );
+            let body: &[u8] = match (&**method, &**path) {
+                ("post", "/api/v1/buckets") => br#"{"name":"default"}"#,
+                ("post", _) => b"malformed",
+                _ => b"",
+            };
+            let (first, json) = (
+                first_user_of_route(method, path),
+                "Content-Type: application/json",
+            );
+            let nobody = send(&secure.tls, &address, &line, &[json], body)
+                .await
+                .status;
+            assert_eq!(nobody, if first.is_some() { 401 } else { 200 }, "{line}");
+            for (user, _) in USERS {
+                let status = send(
+                    &secure.tls,
+                    &address,
+                    &line,
+                    &[json, &basic(user, PASSWORD)],
+                    body,
+                )
+                .await
+                .status;
+                assert_ne!(status, 401);
+                assert_eq!(
+                    status != 403,
+                    first.is_none_or(|first| may(user, first)),
+                    "{line} by {user}: {status}"
+                );
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_revocation_reaches_an_open_connection_and_users_work_without_a_majority() {
+    let mut secure = Secure::start().await;
+    secure.add("shop", Some((Role::Write, "default"))).await;
+    secure.add("stays", Some((Role::Write, "*"))).await;
+    let shop = secure
+        .builder(2)
+        .login("shop", PASSWORD)
+        .build()
+        .await
+        .unwrap()
+        .bucket("default");
+    shop.put("cart", "a secret value").await.unwrap();
+
+    secure
+        .admin
+        .change_user(
+            "shop",
+            UserEdit::Revoke {
+                bucket: "default".to_owned(),
+            },
+        )
+        .await
+        .unwrap();
+    let refused = eventually(async || shop.get("cart").await.err()).await;
+    assert_eq!(
+        refused.to_string(),
+        r#"shop needs the role read on the bucket "default""#
+    );
+    secure
+        .admin
+        .change_user(
+            "shop",
+            UserEdit::Password(Password("battery staple".to_owned())),
+        )
+        .await
+        .unwrap();
+    let ended = eventually(async || shop.client().status().await.err()).await;
+    assert!(
+        matches!(ended.refusal(), Some(RequestError::Unauthenticated { .. })),
+        "{ended}"
+    );
+    let old = secure
+        .builder(2)
+        .login("shop", PASSWORD)
+        .build()
+        .await
+        .unwrap_err();
+    assert_eq!(old.kind(), ErrorKind::NotAllowed, "{old}");
+
+    secure.cluster.kill_all().await;
+    secure.cluster.start_node(3);
+    let alone = eventually(async || {
+        secure
+            .builder(3)
+            .login("stays", PASSWORD)
+            .build()
+            .await
+            .ok()
+    })
+    .await;
+    alone
+        .bucket("default")
+        .put("cart", "alone")
+        .w(1)
+        .await
+        .unwrap();
+    let address = address_of(&secure.cluster.endpoint(3));
+    eventually(async || {
+        (send(&secure.tls, &address, "GET /health/ready", &[], b"")
+            .await
+            .status
+            == 200)
+            .then_some(())
+    })
+    .await;
+    let health = send(
+        &secure.tls,
+        &address,
+        "GET /health/cluster",
+        &[&basic("stays", PASSWORD)],
+        b"",
+    )
+    .await;
+    assert_eq!(
+        (health.status, health.json()["verdict"].as_str()),
+        (503, Some("unavailable"))
+    );
+
+    let logs: String = (1..=3).map(|node| secure.cluster.logged(node)).collect();
+    assert!(
+        logs.contains("user=admin") && logs.contains("Revoke") && logs.contains("login failed"),
+        "{logs}"
+    );
+    let secret = fs::read_to_string(secure.path("node-1/cluster.secret")).unwrap();
+    for secret in [
+        PASSWORD,
+        "battery staple",
+        "a secret value",
+        "$argon2",
+        secret.trim(),
+    ] {
+        assert!(!logs.contains(secret), "{secret} in {logs}");
+    }
+    for file in [
+        "ca/ca.key",
+        "admin/client.key",
+        "node-1/node.key",
+        "node-1/cluster.secret",
+    ] {
+        assert_eq!(
+            fs::metadata(secure.path(file))
+                .unwrap()
+                .permissions()
+                .mode()
+                & 0o777,
+            0o600
+        );
+    }
+}
