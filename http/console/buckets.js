@@ -1,0 +1,38 @@
+// The buckets with their policies.
+
+import { card, count, empty, h, size, table } from "./dom.js";
+
+const CONFLICT_RULES = { siblings: "siblings", lww: "last writer wins", refuse: "refuse" };
+
+/** Every role includes reading. The node enforces this; the console only avoids offering what would be refused. */
+export function mayRead({ user, grants }, name) {
+  return user === null || grants.some(({ bucket }) => bucket === "*" || bucket === name);
+}
+
+function quorumKind(bucket) {
+  const isByZone = [bucket.r, bucket.w].every((level) => level === "local" || level === "each");
+  const isStrict = bucket.strict || isByZone || bucket.conflict === "refuse";
+  const minimums = ["pr", "pw", "dw"].filter((name) => bucket[name] > 0).map((name) => `${name} = ${bucket[name]}`);
+  return [isStrict ? "strict" : "sloppy", ...minimums].join(", ");
+}
+
+export function bucketsPage({ me, buckets }) {
+  if (!buckets) return empty("Loading…");
+  const link = ({ name }) => h("strong", {}, mayRead(me, name) ? h("a", { href: `#keys/${name}` }, name) : name);
+  const columns = [
+    { title: "Bucket", cell: link },
+    ...["n", "r", "w"].map((name) => ({ title: name, cell: (bucket) => bucket[name] })),
+    { title: "Quorum", cell: quorumKind },
+    { title: "Conflicts", cell: ({ conflict }) => CONFLICT_RULES[conflict] ?? conflict },
+    { title: "Durability", cell: ({ durability }) => durability },
+    { title: "Longest key", class: "number", cell: ({ key_len_max }) => size(key_len_max) },
+    { title: "Largest value", class: "number", cell: ({ value_len_max }) => size(value_len_max) },
+    { title: "Most siblings", class: "number", cell: ({ siblings_max }) => count(siblings_max) },
+  ];
+  const rows = buckets.map(({ bucket }) => bucket);
+  return card(
+    "Buckets",
+    "choose a bucket to explore its keys",
+    table(columns, rows, ({ name }) => name),
+  );
+}

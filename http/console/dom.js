@@ -1,0 +1,151 @@
+// Builds elements and their texts, and updates the page in place.
+// A string only ever becomes a text node or an attribute's value, so stored data can't turn into markup.
+
+function toNodes(children) {
+  const present = children.flat(Infinity).filter((child) => child != null && child !== false && child !== "");
+  return present.map((child) => (child instanceof Node ? child : document.createTextNode(child)));
+}
+
+function fill(element, attributes, children) {
+  for (const [name, value] of Object.entries(attributes)) {
+    if (typeof value === "function") element[name] = value;
+    else if (value != null && value !== false) element.setAttribute(name, value === true ? "" : value);
+  }
+  element.append(...toNodes(children));
+  return element;
+}
+
+/** An HTML element. Children are elements, texts or arrays of them; null and false are left out. */
+export function h(tag, attributes = {}, ...children) {
+  return fill(document.createElement(tag), attributes, children);
+}
+
+export function svg(tag, attributes = {}, ...children) {
+  return fill(document.createElementNS("http://www.w3.org/2000/svg", tag), attributes, children);
+}
+
+/**
+ * Makes the children of `parent` look like `children`.
+ * Nodes that stay are neither replaced nor moved, so focus, selection and scroll positions survive.
+ * Give `data-key` to elements that come and go, so that they are not mistaken for their neighbours.
+ */
+export function patch(parent, ...children) {
+  let old = parent.firstChild;
+  for (const fresh of toNodes(children)) {
+    const match = findMatch(old, fresh);
+    if (match) {
+      removeRange(old, match);
+      update(match, fresh);
+      old = match.nextSibling;
+    } else {
+      parent.insertBefore(fresh, old);
+    }
+  }
+  removeRange(old, null);
+}
+
+function findMatch(first, fresh) {
+  for (let old = first; old; old = old.nextSibling) {
+    if (old.nodeName === fresh.nodeName && old.dataset?.key === fresh.dataset?.key) return old;
+  }
+  return null;
+}
+
+function removeRange(first, end) {
+  while (first !== end) {
+    const next = first.nextSibling;
+    first.remove();
+    first = next;
+  }
+}
+
+function update(old, fresh) {
+  if (old === fresh) return;
+  if (old instanceof Text) {
+    if (old.data !== fresh.data) old.data = fresh.data;
+    return;
+  }
+  for (const name of old.getAttributeNames()) {
+    if (!fresh.hasAttribute(name)) old.removeAttribute(name);
+  }
+  for (const { name, value } of fresh.attributes) {
+    if (old.getAttribute(name) !== value) old.setAttribute(name, value);
+  }
+  old.onclick = fresh.onclick;
+  patch(old, [...fresh.childNodes]);
+}
+
+// Parts that all pages share.
+
+export const NONE = "–";
+
+/** A titled section, with an optional remark or link beside the title. */
+export function card(title, aside, ...children) {
+  const head = h("div", { class: "card-head" }, h("h2", {}, title), aside && h("span", { class: "muted" }, aside));
+  return h("section", { class: "card", "data-key": title, "aria-label": title }, head, children);
+}
+
+/** A table. A column is `{title, cell: (row) => content, class}`; `keyOf` names a row across updates. */
+export function table(columns, rows, keyOf) {
+  const headings = columns.map((column) => h("th", { scope: "col", class: column.class }, column.title));
+  const cells = (row) => columns.map((column) => h("td", { class: column.class }, column.cell(row) ?? NONE));
+  const body = rows.map((row) => h("tr", { "data-key": keyOf(row) }, cells(row)));
+  return h("div", { class: "scroll" }, h("table", {}, h("thead", {}, h("tr", {}, headings)), h("tbody", {}, body)));
+}
+
+/** Names with their values; a pair without a value is left out. */
+export function facts(pairs) {
+  const fact = ([name, value]) => h("div", { "data-key": name }, h("dt", {}, name), h("dd", {}, value));
+  return h("dl", { class: "facts" }, pairs.filter(([, value]) => value != null).map(fact));
+}
+
+/** A state in words; the tone (good, warn, bad, busy or quiet) only repeats it in colour. */
+export function badge(tone, text) {
+  return h("span", { class: `badge ${tone}` }, text);
+}
+
+export function muted(...children) {
+  return h("span", { class: "muted" }, children);
+}
+
+export function empty(...children) {
+  return h("p", { class: "empty" }, children);
+}
+
+export function bar(fraction, label, tone = "busy") {
+  return h("progress", { class: tone, max: 1, value: fraction.toFixed(3), "aria-label": label });
+}
+
+/** Sets the `commands` in a message of the node as code. */
+export function withCode(text) {
+  return text.split("`").map((part, index) => (index % 2 ? h("code", {}, part) : part));
+}
+
+// Numbers as text. A missing number gives null, which a table shows as a dash.
+
+const orNull = (format) => (value) => (value == null ? null : format(value));
+const rounded = (value) => value.toLocaleString("en", { maximumFractionDigits: value < 10 ? 1 : 0 });
+
+export const nodeName = (id) => `node-${id}`;
+export const count = orNull(rounded);
+export const plural = (number, noun) => `${count(number)} ${noun}${number === 1 ? "" : "s"}`;
+export const sum = (numbers) => numbers.reduce((total, number) => total + number, 0);
+
+export const size = orNull((bytes) => {
+  const units = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
+  const power = Math.min(Math.floor(Math.log2(Math.max(bytes, 1)) / 10), units.length - 1);
+  return `${rounded(bytes / 1024 ** power)} ${units[power]}`;
+});
+
+export const latency = orNull((us) => {
+  if (us < 1000) return `${Math.round(us)} µs`;
+  return us < 1e6 ? `${rounded(us / 1000)} ms` : `${rounded(us / 1e6)} s`;
+});
+
+export const duration = orNull((ms) => {
+  const seconds = Math.round(ms / 1000);
+  const [minutes, hours, days] = [60, 3600, 86400].map((unit) => Math.floor(seconds / unit));
+  if (days) return `${days} d ${hours % 24} h`;
+  if (hours) return `${hours} h ${minutes % 60} min`;
+  return minutes ? `${minutes} min ${seconds % 60} s` : `${seconds} s`;
+});
