@@ -1,0 +1,351 @@
+# promtool test rules alerts.test.yml
+# Each test lists all firing alerts, so an alert that fires without a cause fails it too.
+# Where a test has two nodes, node-2 is on the good side of the threshold. Samples are a minute apart.
+rule_files: [alerts.yml]
+evaluation_interval: 1m
+
+tests:
+  - name: "one node is down, and its peers know it"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x70 }
+      - { series: 'up{job="cartwheel",instance="db-2:7402"}', values: 0x9 }
+      - { series: 'up{job="other",instance="db-3:7402"}', values: 0x9 }
+      - { series: 'cartwheel_peers{job="cartwheel",node="node-1",state="down"}', values: 1x9 }
+    promql_expr_test:
+      - expr: &firing count by (alertname, node, task) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples: [{ labels: '{alertname="CartwheelNodeDown"}', value: 1 }]
+
+  - name: "a restart of under a minute is no alert"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1 1 0 1 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 2m
+        exp_samples: []
+
+  - name: "two nodes are down"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x70 }
+      - { series: 'up{job="cartwheel",instance="db-2:7402"}', values: 0x9 }
+      - { series: 'up{job="cartwheel",instance="db-3:7402"}', values: 0x9 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 2m
+        exp_samples:
+          - { labels: '{alertname="CartwheelNodeDown"}', value: 2 }
+          - { labels: '{alertname="CartwheelSeveralNodesDown"}', value: 1 }
+
+  - name: "no target"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="other",instance="db-1:7402"}', values: 1x9 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 6m
+        exp_samples: [{ labels: '{alertname="CartwheelNotScraped"}', value: 1 }]
+
+  - name: "a network partition that Prometheus does not see"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x70 }
+      - { series: 'cartwheel_peers{job="cartwheel",node="node-1",state="down"}', values: 1x9 }
+      - { series: 'cartwheel_peers{job="cartwheel",node="node-2",state="down"}', values: 0x9 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 3m
+        exp_samples: [{ labels: '{alertname="CartwheelPeerUnreachable",node="node-1"}', value: 1 }]
+
+  - name: "not ready"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x70 }
+      - { series: 'cartwheel_ready{job="cartwheel",node="node-1"}', values: 0x9 }
+      - { series: 'cartwheel_ready{job="cartwheel",node="node-2"}', values: 1x9 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 6m
+        exp_samples: [{ labels: '{alertname="CartwheelNotReady",node="node-1"}', value: 1 }]
+
+  - name: "three restarts, but not one"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x70 }
+      - { series: 'cartwheel_uptime_seconds{job="cartwheel",node="node-1"}', values: 50 5 50 5 50 5 }
+      - { series: 'cartwheel_uptime_seconds{job="cartwheel",node="node-2"}', values: 50 110 5 65 125 185 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 5m
+        exp_samples: [{ labels: '{alertname="CartwheelRestarting",node="node-1"}', value: 1 }]
+
+  - name: "2% of the requests time out"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x70 }
+      - { series: 'cartwheel_requests_total{job="cartwheel",node="node-1",kind="put",outcome="ok"}', values: 0+98x20 }
+      - { series: 'cartwheel_requests_total{job="cartwheel",node="node-1",kind="put",outcome="timed_out"}', values: 0+2x20 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 15m
+        exp_samples: [{ labels: '{alertname="CartwheelRequestsFailing"}', value: 1 }]
+
+  - name: "wrong requests are not failures of the cluster"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x70 }
+      - { series: 'cartwheel_requests_total{job="cartwheel",node="node-1",kind="put",outcome="refused"}', values: 0+50x20 }
+      - { series: 'cartwheel_requests_total{job="cartwheel",node="node-1",kind="put",outcome="timed_out"}', values: 0+0x20 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 15m
+        exp_samples: []
+
+  - name: "clients are refused, not only background jobs"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x70 }
+      - { series: 'cartwheel_overloads_total{job="cartwheel",node="node-1",class="client"}', values: 0+120x20 }
+      - { series: 'cartwheel_overloads_total{job="cartwheel",node="node-2",class="background"}', values: 0+120x20 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 20m
+        exp_samples: [{ labels: '{alertname="CartwheelOverloaded",node="node-1"}', value: 1 }]
+
+  - name: "slow requests"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x70 }
+      - { series: 'cartwheel_request_duration_seconds_bucket{job="cartwheel",node="node-1",le="0.5"}', values: 0+90x20 }
+      - { series: 'cartwheel_request_duration_seconds_bucket{job="cartwheel",node="node-1",le="1"}', values: 0+100x20 }
+      - { series: 'cartwheel_request_duration_seconds_bucket{job="cartwheel",node="node-1",le="+Inf"}', values: 0+100x20 }
+      - { series: 'cartwheel_request_duration_seconds_bucket{job="cartwheel",node="node-2",le="0.5"}', values: 0+100x20 }
+      - { series: 'cartwheel_request_duration_seconds_bucket{job="cartwheel",node="node-2",le="1"}', values: 0+100x20 }
+      - { series: 'cartwheel_request_duration_seconds_bucket{job="cartwheel",node="node-2",le="+Inf"}', values: 0+100x20 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 20m
+        exp_samples: [{ labels: '{alertname="CartwheelSlowRequests",node="node-1"}', value: 1 }]
+
+  - name: "many siblings"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x70 }
+      - { series: 'cartwheel_read_siblings_bucket{job="cartwheel",node="node-1",le="8"}', values: 0+90x50 }
+      - { series: 'cartwheel_read_siblings_bucket{job="cartwheel",node="node-1",le="16"}', values: 0+100x50 }
+      - { series: 'cartwheel_read_siblings_bucket{job="cartwheel",node="node-1",le="+Inf"}', values: 0+100x50 }
+      - { series: 'cartwheel_read_siblings_bucket{job="cartwheel",node="node-2",le="8"}', values: 0+100x50 }
+      - { series: 'cartwheel_read_siblings_bucket{job="cartwheel",node="node-2",le="16"}', values: 0+100x50 }
+      - { series: 'cartwheel_read_siblings_bucket{job="cartwheel",node="node-2",le="+Inf"}', values: 0+100x50 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 50m
+        exp_samples: [{ labels: '{alertname="CartwheelManySiblings",node="node-1"}', value: 1 }]
+
+  - name: "less than twice the reserve is free"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x70 }
+      - { series: 'cartwheel_disk_free_bytes{job="cartwheel",node="node-1"}', values: 150x20 }
+      - { series: 'cartwheel_disk_free_bytes{job="cartwheel",node="node-2"}', values: 250x20 }
+      - { series: 'cartwheel_disk_reserve_bytes{job="cartwheel",node="node-1"}', values: 100x20 }
+      - { series: 'cartwheel_disk_reserve_bytes{job="cartwheel",node="node-2"}', values: 100x20 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 11m
+        exp_samples: [{ labels: '{alertname="CartwheelDiskLow",node="node-1"}', value: 1 }]
+
+  - name: "less than a quarter of the data is free"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x70 }
+      - { series: 'cartwheel_disk_free_bytes{job="cartwheel",node="node-1"}', values: 200x20 }
+      - { series: 'cartwheel_disk_free_bytes{job="cartwheel",node="node-2"}', values: 300x20 }
+      - { series: 'cartwheel_data_bytes{job="cartwheel",node="node-1"}', values: 1000x20 }
+      - { series: 'cartwheel_data_bytes{job="cartwheel",node="node-2"}', values: 1000x20 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 11m
+        exp_samples: [{ labels: '{alertname="CartwheelDiskLow",node="node-1"}', value: 1 }]
+
+  - name: "less than the reserve is free"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x70 }
+      - { series: 'cartwheel_disk_free_bytes{job="cartwheel",node="node-1"}', values: 50x9 }
+      - { series: 'cartwheel_disk_free_bytes{job="cartwheel",node="node-2"}', values: 150x9 }
+      - { series: 'cartwheel_disk_reserve_bytes{job="cartwheel",node="node-1"}', values: 100x9 }
+      - { series: 'cartwheel_disk_reserve_bytes{job="cartwheel",node="node-2"}', values: 100x9 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 2m
+        exp_samples: [{ labels: '{alertname="CartwheelDiskFull",node="node-1"}', value: 1 }]
+
+  - name: "frequent stalls, but not rare ones"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x70 }
+      - { series: 'cartwheel_rocksdb_write_stalled{job="cartwheel",node="node-1"}', values: 1 1 1 0 1 1 1 0 1 1 1 }
+      - { series: 'cartwheel_rocksdb_write_stalled{job="cartwheel",node="node-2"}', values: 0 0 0 1 0 0 0 1 0 0 0 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 10m
+        exp_samples: [{ labels: '{alertname="CartwheelWritesStalled",node="node-1"}', value: 1 }]
+
+  - name: "a new corrupt record"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x70 }
+      - { series: 'cartwheel_corrupt_records_total{job="cartwheel",node="node-1"}', values: 0 0 1 1 }
+      - { series: 'cartwheel_corrupt_records_total{job="cartwheel",node="node-2"}', values: 3x3 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 3m
+        exp_samples: [{ labels: '{alertname="CartwheelCorruptRecords",node="node-1"}', value: 1 }]
+
+  - name: "old hints"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x70 }
+      - { series: 'cartwheel_hints_oldest_age_seconds{job="cartwheel",node="node-1",owner="node-3"}', values: 3700+60x9 }
+      - { series: 'cartwheel_hints_oldest_age_seconds{job="cartwheel",node="node-2",owner="node-3"}', values: 0+60x9 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 6m
+        exp_samples: [{ labels: '{alertname="CartwheelHintsOld",node="node-1"}', value: 1 }]
+
+  - name: "refused hints"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x70 }
+      - { series: 'cartwheel_hints_refused_total{job="cartwheel",node="node-1"}', values: 0 0 9 9 }
+      - { series: 'cartwheel_hints_refused_total{job="cartwheel",node="node-2"}', values: 9x3 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 3m
+        exp_samples: [{ labels: '{alertname="CartwheelHintsRefused",node="node-1"}', value: 1 }]
+
+  - name: "no recent proof of equal replicas"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x70 }
+      - { series: 'cartwheel_repair_proof_age_seconds{job="cartwheel",node="node-1"}', values: 3700+60x20 }
+      - { series: 'cartwheel_repair_proof_age_seconds{job="cartwheel",node="node-2"}', values: 30x20 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 16m
+        exp_samples: [{ labels: '{alertname="CartwheelRepairStale",node="node-1"}', value: 1 }]
+
+  - name: "a long rebuild"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x70 }
+      - { series: 'cartwheel_rebuilding{job="cartwheel",node="node-1"}', values: 1x9 }
+      - { series: 'cartwheel_rebuilding{job="cartwheel",node="node-2"}', values: 1 1 0x7 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 6m
+        exp_samples: [{ labels: '{alertname="CartwheelRebuilding",node="node-1"}', value: 1 }]
+
+  - name: "a layout change of 11 hours"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x800 }
+      - { series: 'cartwheel_layout_changing{job="cartwheel",node="node-1"}', values: 1x800 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 660m
+        exp_samples: []
+
+  - name: "a layout change of 13 hours"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x800 }
+      - { series: 'cartwheel_layout_changing{job="cartwheel",node="node-1"}', values: 1x800 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 780m
+        exp_samples: [{ labels: '{alertname="CartwheelLayoutChangeSlow"}', value: 1 }]
+
+  - name: "a pause is one alert for all nodes"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x70 }
+      - { series: 'cartwheel_job_paused{job="cartwheel",node="node-1",task="gc"}', values: 1x70 }
+      - { series: 'cartwheel_job_paused{job="cartwheel",node="node-2",task="gc"}', values: 1x70 }
+      - { series: 'cartwheel_job_paused{job="cartwheel",node="node-1",task="scrub"}', values: 0x70 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 61m
+        exp_samples: [{ labels: '{alertname="CartwheelJobPaused",task="gc"}', value: 1 }]
+
+  - name: "a clock is behind"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x70 }
+      - { series: 'cartwheel_clock_offset_seconds{job="cartwheel",node="node-1"}', values: -0.3+0x9 }
+      - { series: 'cartwheel_clock_offset_seconds{job="cartwheel",node="node-2"}', values: 0.2x9 }
+      - { series: 'cartwheel_clock_offset_limit_seconds{job="cartwheel",node="node-1"}', values: 0.5x9 }
+      - { series: 'cartwheel_clock_offset_limit_seconds{job="cartwheel",node="node-2"}', values: 0.5x9 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 6m
+        exp_samples: [{ labels: '{alertname="CartwheelClockOffset",node="node-1"}', value: 1 }]
+
+  - name: "a panic"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x70 }
+      - { series: 'cartwheel_actor_restarts_total{job="cartwheel",node="node-1",actor="replica"}', values: 0 0 1 1 }
+      - { series: 'cartwheel_actor_restarts_total{job="cartwheel",node="node-2",actor="replica"}', values: 1x3 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 3m
+        exp_samples: [{ labels: '{alertname="CartwheelActorRestarted",node="node-1"}', value: 1 }]
+
+  - name: "certificates for 20 and for 40 days"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x70 }
+      - { series: 'cartwheel_certificate_expiry_timestamp_seconds{job="cartwheel",node="node-1",certificate="node"}', values: 1728000x9 }
+      - { series: 'cartwheel_certificate_expiry_timestamp_seconds{job="cartwheel",node="node-2",certificate="node"}', values: 3456000x9 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 6m
+        exp_samples: [{ labels: '{alertname="CartwheelCertificateExpiring",node="node-1"}', value: 1 }]
+
+  - name: "a certificate for 2 days"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x70 }
+      - { series: 'cartwheel_certificate_expiry_timestamp_seconds{job="cartwheel",node="node-1",certificate="ca"}', values: 172800x9 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 6m
+        exp_samples:
+          - { labels: '{alertname="CartwheelCertificateExpiring",node="node-1"}', value: 1 }
+          - { labels: '{alertname="CartwheelCertificateAboutToExpire",node="node-1"}', value: 1 }
+
+  - name: "a reload keeps failing"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x70 }
+      - { series: 'cartwheel_certificate_reload_failing{job="cartwheel",node="node-1"}', values: 1x9 }
+      - { series: 'cartwheel_certificate_reload_failing{job="cartwheel",node="node-2"}', values: 0 1 0x7 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 6m
+        exp_samples: [{ labels: '{alertname="CartwheelCertificateReloadFailing",node="node-1"}', value: 1 }]
+
+  - name: "guessed passwords, but not typing errors"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x70 }
+      - { series: 'cartwheel_failed_logins_total{job="cartwheel",node="node-1"}', values: 0+30x20 }
+      - { series: 'cartwheel_failed_logins_total{job="cartwheel",node="node-2"}', values: 0+1x20 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 20m
+        exp_samples: [{ labels: '{alertname="CartwheelFailedLogins",node="node-1"}', value: 1 }]

@@ -1,0 +1,217 @@
+# Each alert has a section in docs/MONITORING.md, and a test in alerts.test.yml.
+groups:
+  - name: cartwheel
+    rules:
+      - alert: CartwheelNodeDown
+        expr: up{job=~"cartwheel.*"} == 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} does not answer scrapes."
+          runbook: docs/MONITORING.md#cartwheelnodedown
+
+      # With n = 3, two nodes may be a majority of the owners of a partition.
+      - alert: CartwheelSeveralNodesDown
+        expr: count by (job) (up{job=~"cartwheel.*"} == 0) > 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} nodes of {{ $labels.job }} do not answer scrapes."
+          runbook: docs/MONITORING.md#cartwheelseveralnodesdown
+
+      - alert: CartwheelNotScraped
+        expr: absent(up{job=~"cartwheel.*"})
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Prometheus has no Cartwheel target."
+          runbook: docs/MONITORING.md#cartwheelnotscraped
+
+      # Nodes that Prometheus can't reach either have their own alert.
+      - alert: CartwheelPeerUnreachable
+        expr: |
+          cartwheel_peers{state="down"}
+            > on (job) group_left () (count by (job) (up) - sum by (job) (up))
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.node }} can't reach {{ $value }} of its peers."
+          runbook: docs/MONITORING.md#cartwheelpeerunreachable
+
+      - alert: CartwheelNotReady
+        expr: cartwheel_ready == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.node }} runs, but is not ready."
+          runbook: docs/MONITORING.md#cartwheelnotready
+
+      - alert: CartwheelRestarting
+        expr: resets(cartwheel_uptime_seconds[30m]) >= 3
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.node }} has restarted {{ $value }} times in half an hour."
+          runbook: docs/MONITORING.md#cartwheelrestarting
+
+      - alert: CartwheelRequestsFailing
+        expr: |
+          sum by (job) (rate(cartwheel_requests_total{kind!="forwarded",outcome=~"timed_out|unavailable"}[5m]))
+            / sum by (job) (rate(cartwheel_requests_total{kind!="forwarded"}[5m])) > 0.01
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the requests to {{ $labels.job }} fail."
+          runbook: docs/MONITORING.md#cartwheelrequestsfailing
+
+      - alert: CartwheelOverloaded
+        expr: sum without (class) (rate(cartwheel_overloads_total{class!="background"}[5m])) > 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.node }} refuses {{ $value | humanize }} requests per second for load."
+          runbook: docs/MONITORING.md#cartwheeloverloaded
+
+      - alert: CartwheelSlowRequests
+        expr: histogram_quantile(0.99, rate(cartwheel_request_duration_seconds_bucket[5m])) > 0.5
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The p99 of {{ $labels.kind }} on {{ $labels.node }} is {{ $value | humanizeDuration }}."
+          runbook: docs/MONITORING.md#cartwheelslowrequests
+
+      - alert: CartwheelManySiblings
+        expr: histogram_quantile(0.99, rate(cartwheel_read_siblings_bucket[15m])) > 8
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "Reads on {{ $labels.node }} return many siblings."
+          runbook: docs/MONITORING.md#cartwheelmanysiblings
+
+      - alert: CartwheelDiskLow
+        expr: |
+          cartwheel_disk_free_bytes < 2 * cartwheel_disk_reserve_bytes
+            or cartwheel_disk_free_bytes < 0.25 * cartwheel_data_bytes
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.node }} has {{ $value | humanize1024 }}B of free disk space."
+          runbook: docs/MONITORING.md#cartwheeldisklow
+
+      - alert: CartwheelDiskFull
+        expr: cartwheel_disk_free_bytes < cartwheel_disk_reserve_bytes
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.node }} refuses puts: its disk is full."
+          runbook: docs/MONITORING.md#cartwheeldiskfull
+
+      # Stalls come and go between two scrapes.
+      - alert: CartwheelWritesStalled
+        expr: avg_over_time(cartwheel_rocksdb_write_stalled[5m]) > 0.5
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "RocksDB on {{ $labels.node }} delays writes."
+          runbook: docs/MONITORING.md#cartwheelwritesstalled
+
+      - alert: CartwheelCorruptRecords
+        expr: increase(cartwheel_corrupt_records_total[1h]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.node }} has read corrupt records."
+          runbook: docs/MONITORING.md#cartwheelcorruptrecords
+
+      - alert: CartwheelHintsOld
+        expr: cartwheel_hints_oldest_age_seconds > 3600
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.node }} has held hints for {{ $labels.owner }} for {{ $value | humanizeDuration }}."
+          runbook: docs/MONITORING.md#cartwheelhintsold
+
+      - alert: CartwheelHintsRefused
+        expr: increase(cartwheel_hints_refused_total[15m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.node }} refuses hints."
+          runbook: docs/MONITORING.md#cartwheelhintsrefused
+
+      - alert: CartwheelRepairStale
+        expr: cartwheel_repair_proof_age_seconds > 3600
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Anti-entropy on {{ $labels.node }} is {{ $value | humanizeDuration }} behind."
+          runbook: docs/MONITORING.md#cartwheelrepairstale
+
+      - alert: CartwheelRebuilding
+        expr: cartwheel_rebuilding == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.node }} is rebuilding its store."
+          runbook: docs/MONITORING.md#cartwheelrebuilding
+
+      - alert: CartwheelLayoutChangeSlow
+        expr: max by (job) (cartwheel_layout_changing) == 1
+        for: 12h
+        labels: { severity: warning }
+        annotations:
+          summary: "A layout change of {{ $labels.job }} has been open for 12 hours."
+          runbook: docs/MONITORING.md#cartwheellayoutchangeslow
+
+      - alert: CartwheelJobPaused
+        expr: max by (job, task) (cartwheel_job_paused) == 1
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "The background job {{ $labels.task }} of {{ $labels.job }} is paused."
+          runbook: docs/MONITORING.md#cartwheeljobpaused
+
+      # Half the limit, so that the alert comes before writes are refused.
+      - alert: CartwheelClockOffset
+        expr: abs(cartwheel_clock_offset_seconds) > cartwheel_clock_offset_limit_seconds / 2
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The clock of {{ $labels.node }} is off by {{ $value | humanizeDuration }}."
+          runbook: docs/MONITORING.md#cartwheelclockoffset
+
+      - alert: CartwheelActorRestarted
+        expr: increase(cartwheel_actor_restarts_total[15m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "The actor {{ $labels.actor }} of {{ $labels.node }} has panicked."
+          runbook: docs/MONITORING.md#cartwheelactorrestarted
+
+      - alert: CartwheelCertificateExpiring
+        expr: cartwheel_certificate_expiry_timestamp_seconds - time() < 30 * 86400
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.node }} expires in {{ $value | humanizeDuration }}."
+          runbook: docs/MONITORING.md#cartwheelcertificateexpiring
+
+      - alert: CartwheelCertificateAboutToExpire
+        expr: cartwheel_certificate_expiry_timestamp_seconds - time() < 3 * 86400
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.node }} expires in {{ $value | humanizeDuration }}."
+          runbook: docs/MONITORING.md#cartwheelcertificateabouttoexpire
+
+      - alert: CartwheelCertificateReloadFailing
+        expr: cartwheel_certificate_reload_failing == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.node }} can't load its new certificate files."
+          runbook: docs/MONITORING.md#cartwheelcertificatereloadfailing
+
+      - alert: CartwheelFailedLogins
+        expr: rate(cartwheel_failed_logins_total[5m]) > 0.1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Logins on {{ $labels.node }} keep failing."
+          runbook: docs/MONITORING.md#cartwheelfailedlogins

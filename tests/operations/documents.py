@@ -1,0 +1,38 @@
+"""The sections of our Markdown documents, and the commands in them."""
+
+import re
+import textwrap
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+OPERATIONS = "docs/OPERATIONS.md"
+SECURITY = "docs/SECURITY.md"
+MONITORING = "docs/MONITORING.md"
+DEPLOY = "deploy/README.md"
+GUIDES = [OPERATIONS, SECURITY, MONITORING, "docs/HEALTH.md", DEPLOY]
+
+BLOCK = re.compile(r"^ *```(\w*)\n(.*?)^ *```$", re.M | re.S)
+
+
+def read(path):
+    return (ROOT / path).read_text()
+
+
+def anchor(heading):
+    return re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-")
+
+
+def sections(path):
+    """The text under each heading, by the heading's anchor."""
+    _, *parts = re.split(r"^#+ (.*)$", read(path), flags=re.M)
+    return {anchor(heading): text for heading, text in zip(parts[::2], parts[1::2], strict=True)}
+
+
+def blocks(path, section):
+    """The shell scripts of a section."""
+    found = BLOCK.findall(sections(path)[section])
+    return [textwrap.dedent(script) for language, script in found if language == "sh"]
+
+
+def inline_code(text):
+    return re.findall(r"`([^`\n]+)`", BLOCK.sub("", text))

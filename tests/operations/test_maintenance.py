@@ -1,0 +1,110 @@
+"""The tasks of OPERATIONS.md that keep the members as they are."""
+
+import shutil
+
+import pytest
+
+from documents import OPERATIONS, blocks, inline_code, sections
+from machines import eventually
+
+NODES = (1, 2, 3)
+
+
+def assert_serves(site):
+    assert eventually(lambda: site.run("cartwheel health >&2; cartwheel get default greeting -r all")) == "hello"
+
+
+@pytest.mark.parametrize("section", ["rolling-restart", "upgrade"])
+def test_every_node_restarts(cluster, section):
+    before = cluster.pids()
+    cluster.follow(OPERATIONS, section)
+    assert not set(before) & set(cluster.pids())
+    assert_serves(cluster)
+
+
+def test_a_rolling_restart_stops_no_second_node(cluster):
+    (script,) = blocks(OPERATIONS, "rolling-restart")
+    before = cluster.pids()
+    cluster.run("ssh db-3 systemctl stop cartwheel")
+    refused = cluster.attempt(script.replace(" --wait", ""))
+    after = cluster.pids()
+    cluster.run("ssh db-3 systemctl start cartwheel")
+    assert (refused.returncode, after) == (3, before)
+    assert_serves(cluster)
+
+
+def renew_certificates(site):
+    site.follow(OPERATIONS, "rotate-certificates")
+    for node in NODES:
+        eventually(lambda node=node: site.serves_its_certificate(node))
+
+
+def test_certificates_are_renewed_without_a_restart(cluster):
+    pids, old = cluster.pids(), (cluster.home / "node-2/node.crt").read_text()
+    renew_certificates(cluster)
+    assert (cluster.home / "node-2/node.crt").read_text() != old
+    assert cluster.pids() == pids
+    assert_serves(cluster)
+
+
+def await_logins(site, directory, expected):
+    def check():
+        for node in NODES:
+            curl = f"curl -fsS --cacert both/ca.crt --cert {directory}/client.crt --key {directory}/client.key"
+            assert (site.attempt(f"{curl} https://db-{node}:7402/api/v1/whoami").returncode == 0) == expected
+
+    eventually(check)
+
+
+def test_the_ca_is_replaced_while_the_cluster_serves(site):
+    site.create_cluster()
+    trust_both, trust_new = blocks(OPERATIONS, "rotate-the-ca")
+    (switch,) = [code for code in inline_code(sections(OPERATIONS)["rotate-the-ca"]) if code.startswith("mv ")]
+    shutil.copytree(site.home / "admin", site.home / "old-admin")
+
+    site.run(trust_both)
+    site.run("cartwheel cert client admin --ca new-ca --dir new-admin")
+    await_logins(site, "new-admin", True)
+    await_logins(site, "old-admin", True)
+    site.run(switch)
+    renew_certificates(site)
+    assert_serves(site)
+    site.run(trust_new)
+    await_logins(site, "old-admin", False)
+
+    # Only a restarted node must make new links to its peers.
+    site.run("ssh db-1 systemctl restart cartwheel")
+    assert_serves(site)
+
+
+def test_a_node_with_a_new_disk_rebuilds(cluster):
+    cluster.follow(OPERATIONS, "replace-a-disk-rebuild")
+    assert (cluster.root / "data/node-3.old").exists()
+    assert_serves(cluster)
+
+
+def test_the_log_and_the_check_name_a_missing_file(cluster):
+    (script,) = blocks(OPERATIONS, "a-node-does-not-start")
+    cluster.run(script)
+    cluster.run("ssh db-3 systemctl stop cartwheel; ssh db-3 mv /etc/cartwheel/node.key .")
+    started, checked = cluster.attempt("ssh db-3 systemctl start cartwheel"), cluster.attempt(script)
+    cluster.run("ssh db-3 mv node.key /etc/cartwheel/; ssh db-3 systemctl start cartwheel")
+    assert started.returncode != 0
+    assert checked.returncode == 2
+    assert "node.key" in checked.stdout and "node.key" in checked.stderr
+    assert_serves(cluster)
+
+
+def test_jobs_and_repair(cluster):
+    cluster.follow(OPERATIONS, "pause-or-throttle-background-jobs")
+    cluster.follow(OPERATIONS, "repair-anti-entropy")
+    assert_serves(cluster)
+
+
+def test_zones_and_backup(site):
+    site.create_cluster()
+    site.follow(OPERATIONS, "zones-data-centres-and-consistency-levels")
+    site.run("cartwheel put carts cart:1 milk")
+    export, restore = blocks(OPERATIONS, "backup-and-restore")[0].splitlines()
+    site.run(f"{export}\ncartwheel delete carts cart:1\n{restore}")
+    assert site.run("cartwheel get carts cart:1").strip() == "milk"

@@ -1,0 +1,54 @@
+"""The tasks of OPERATIONS.md that change the members, under TLS."""
+
+from documents import OPERATIONS, blocks
+from machines import eventually
+
+
+def start_node(site):
+    start, _ = blocks(OPERATIONS, "add-a-node-bootstrap")
+    site.run(start)
+    eventually(lambda: site.run("cartwheel cluster | grep node-4"))
+
+
+def add_node(site):
+    start_node(site)
+    _, join = blocks(OPERATIONS, "add-a-node-bootstrap")
+    site.run(join)
+
+
+def assert_owners(site, nodes):
+    def check():
+        ring = site.json("ring")
+        assert {owner for owners in ring["owners"] for owner in owners} == nodes
+
+    eventually(check)
+    assert eventually(lambda: site.run("cartwheel get default greeting -r all")) == "hello"
+
+
+def test_a_node_joins_and_leaves(site):
+    site.create_cluster()
+    add_node(site)
+    assert_owners(site, {1, 2, 3, 4})
+    site.follow(OPERATIONS, "decommission-a-node")
+    assert_owners(site, {1, 2, 3})
+
+
+def test_a_node_replaces_another(site):
+    site.create_cluster()
+    start_node(site)
+    site.follow(OPERATIONS, "replace-a-node")
+    assert_owners(site, {1, 3, 4})
+
+
+def test_a_dead_node_is_removed_and_salvaged(site):
+    site.create_cluster()
+    add_node(site)
+    site.follow(OPERATIONS, "change-the-capacity-or-zone-of-a-node")
+    site.run("cartwheel bucket create carts")
+    site.run("ssh db-2 systemctl kill -s KILL cartwheel")
+    # The removal is refused until gossip has detected the failure.
+    eventually(lambda: site.follow(OPERATIONS, "force-remove-a-dead-node"))
+    assert_owners(site, {1, 3, 4})
+
+    (salvage,) = blocks(OPERATIONS, "salvage-data-from-a-force-removed-node")
+    eventually(lambda: site.run(salvage.replace("/etc/", f"{site.machine(2)}/etc/")))

@@ -1,0 +1,38 @@
+"""The commands of SECURITY.md, and what it promises about them."""
+
+from documents import SECURITY, blocks
+from machines import eventually
+
+
+def assert_refused(site, command, reason):
+    def check():
+        done = site.attempt(f"cartwheel {command}")
+        assert done.returncode == 3 and reason in done.stderr, done
+
+    eventually(check)
+
+
+def test_users_get_and_lose_their_roles_in_the_audit_log(cluster):
+    with_certificate, with_password, changes = blocks(SECURITY, "users-and-roles")
+    ada = "--tls trust --user ada --password-file ada.password"
+    cluster.run(with_certificate)
+    assert_refused(cluster, "get default greeting --tls shop", "shop")
+    assert cluster.run(with_password).count("milk") == 2
+    assert_refused(cluster, f"put carts cart:1001 eggs {ada}", "ada")
+
+    cluster.run(changes)
+    assert_refused(cluster, "bucket list --tls shop", "shop")
+    assert_refused(cluster, f"bucket list {ada}", "password")
+
+    audit = cluster.follow(SECURITY, "audit-log")
+    assert any("admin" in line and "shop" in line for line in audit.splitlines()), audit
+    password = (cluster.home / "ada.password").read_text().strip()
+    for node in (1, 2, 3):
+        assert password not in (cluster.machine(node) / "log").read_text()
+
+
+def test_a_cluster_runs_on_certificates_by_openssl(site):
+    (openssl,) = blocks(SECURITY, "certificates-by-openssl")
+    site.create_cluster(after_init=f"cp -r admin first-admin\n{openssl}")
+    assert eventually(lambda: site.run("cartwheel get default greeting -r all")) == "hello"
+    assert site.attempt("cartwheel status --tls first-admin --timeout 500").returncode != 0
