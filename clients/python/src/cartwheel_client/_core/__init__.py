@@ -1,0 +1,1 @@
+"""The protocol without IO. A request is a generator of the steps in `steps.py`."""

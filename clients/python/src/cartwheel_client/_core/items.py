@@ -1,0 +1,140 @@
+"""One get, put or delete, as it is sent alone or in a batch."""
+
+import hashlib
+import os
+from collections.abc import Mapping
+from typing import Any, TypeAlias
+
+from ..errors import Refusal
+from ..options import ReadOptions, WriteOptions
+from ..values import Key
+from .clock import WriteClock
+
+Quorums: TypeAlias = tuple[int | str | bool, ...]
+Attributes: TypeAlias = tuple[str, list[tuple[str, str]]]
+
+READ_OPTIONS = ReadOptions.__optional_keys__
+WRITE_OPTIONS = WriteOptions.__optional_keys__
+
+# One for `Outranked`, and the rest for clock skew between nodes. They don't count as retries.
+_RESTAMPS_MAX = 4
+_BUCKET_QUORUMS: Quorums = (0, 0, 0, 0, 0, False, False, False)
+
+
+def quorums(options: Mapping[str, Any], allowed: frozenset[str]) -> Quorums:
+    """Checks the keyword options of a request, and returns its `QuorumOptions`."""
+    if not options:
+        return _BUCKET_QUORUMS
+    if unknown := options.keys() - allowed:
+        raise TypeError(f"unexpected options {sorted(unknown)}: expected {sorted(allowed)}")
+    levels = [_level(name, options.get(name, 0)) for name in ("r", "w", "pr", "pw", "dw")]
+    return (*levels, False, bool(options.get("strict")), bool(options.get("notfound_ok")))
+
+
+def _level(name: str, level: object) -> int | str:
+    if type(level) is int and 0 <= level <= 255:
+        return level
+    if name in ("r", "w") and level in ("one", "quorum", "all", "local", "each"):
+        return 1 if level == "one" else str(level)
+    names = ", one, quorum, all, local or each" if name in ("r", "w") else ""
+    raise ValueError(f"{name} must be a number of replicas{names}, not {level!r}")
+
+
+def key_bytes(key: Key) -> bytes:
+    return key.encode() if isinstance(key, str) else as_bytes("a key that is no str", key)
+
+
+def as_bytes(what: str, value: object) -> bytes:
+    if isinstance(value, bytes | bytearray | memoryview):
+        # Copies a mutable buffer: all attempts must send the same bytes.
+        return bytes(value)
+    raise TypeError(f"{what} must be bytes, not {type(value).__name__}")
+
+
+class Read:
+    """A get in a batch."""
+
+    __slots__ = ("_fields", "size")
+    is_repeat = False
+
+    def __init__(self, bucket: str, key: bytes, options: Quorums) -> None:
+        self._fields = (bucket, key, b"", options)
+        self.size = len(key)
+
+    def fields(self) -> tuple[Any, ...]:
+        return self._fields
+
+    def restamp(self, refusal: Refusal) -> bool:
+        return False
+
+
+class Write:
+    """A put, or a delete if `value` is `None`. All its attempts share a request id and a stamp."""
+
+    def __init__(
+        self,
+        clock: WriteClock,
+        bucket: str,
+        key: bytes,
+        value: bytes | None,
+        context: bytes,
+        attributes: Attributes | None,
+        options: Quorums,
+        request_id: str | bytes | None,
+    ) -> None:
+        self._clock, self._bucket, self.key, self._value = clock, bucket, key, value
+        self._context = as_bytes("a context", context)
+        self._attributes, self._options = attributes, options
+        self._id = os.urandom(16) if request_id is None else self._derived_id(request_id)
+        self._is_stamped = False
+        self._issued: tuple[int, bool] | None = None
+        self._restamps = 0
+        self.is_repeat = request_id is not None
+        """A caller that names the write may have sent it before."""
+        self.size = len(key) + len(value or b"") + len(context) + sum(map(len, self._texts()))
+
+    def _texts(self) -> list[bytes]:
+        content_type, metadata = self._attributes or ("", [])
+        return [content_type.encode(), *(text.encode() for pair in metadata for text in pair)]
+
+    def _derived_id(self, given: str | bytes) -> bytes:
+        """Hashes the content too, so that an id that is used twice by mistake does no harm."""
+        digest = hashlib.blake2b(digest_size=16)
+        parts = [key_bytes(given), self._bucket.encode(), self.key, self._context]
+        for part in parts if self._value is None else [*parts, self._value, *self._texts()]:
+            digest.update(len(part).to_bytes(8, "big"))
+            digest.update(part)
+        return digest.digest()
+
+    def fields(self) -> tuple[Any, ...]:
+        if not self._is_stamped:
+            stamp = self._clock.issue()
+            self._is_stamped, self._issued = True, None if stamp is None else (stamp, False)
+        end = (self._options, self._issued)
+        if self._value is None:
+            return (self._bucket, self.key, self._context, self._id, *end)
+        return (
+            self._bucket,
+            self.key,
+            self._value,
+            self._context,
+            self._id,
+            self._attributes,
+            *end,
+        )
+
+    def restamp(self, refusal: Refusal) -> bool:
+        """Changes the stamp or the context if the refusal asks for it, and says whether it did."""
+        if self._issued is None or self._restamps == _RESTAMPS_MAX:
+            return False
+        stamp, is_final = self._issued
+        if refusal.name == "WrongStamp":
+            self._clock.correct(refusal.details[1])
+            self._issued = (self._clock.issue() or stamp, is_final)
+        elif refusal.name == "Outranked":
+            self._clock.observe(refusal.details[1])
+            self._issued, self._context = (stamp, True), refusal.details[0]
+        else:
+            return False
+        self._restamps += 1
+        return True

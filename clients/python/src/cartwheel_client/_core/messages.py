@@ -1,0 +1,117 @@
+"""Bodies of messages in MessagePack. Decoders ignore the fields that newer nodes append."""
+
+from collections.abc import Callable
+from typing import Any, NamedTuple, TypeAlias, TypeVar
+
+import msgpack
+
+from ..errors import ProtocolError, Refusal
+from .steps import Failure
+
+T = TypeVar("T")
+
+HELLO = 1
+GET, PUT, DELETE, LIST = 16, 17, 18, 19
+GET_BATCH, PUT_BATCH, DELETE_BATCH = 20, 21, 22
+BUCKET_LIST, RING = 33, 35
+
+WRITES = frozenset({PUT, DELETE, PUT_BATCH, DELETE_BATCH})
+
+Stored: TypeAlias = list[list[Any]]
+"""Siblings as on the wire: each is a value and its attributes."""
+
+Got: TypeAlias = tuple[Stored, bytes, bool]
+"""Siblings, their context, and whether only fallbacks replied."""
+
+
+class Page(NamedTuple):
+    keys: list[bytes]
+    next: bytes
+    incomplete: list[int]
+
+
+def pack(message: object) -> bytes:
+    body: bytes = msgpack.packb(message)
+    return body
+
+
+def unpack(body: bytes) -> Any:
+    try:
+        return msgpack.unpackb(body)
+    except (ValueError, msgpack.UnpackException) as cause:
+        raise Failure(
+            ProtocolError, f"a reply is not MessagePack: {type(cause).__name__}"
+        ) from None
+
+
+def decode(decoder: Callable[[Any], T], message: Any) -> T:
+    """Applies a decoder, which may assume the right shape, to a reply that may have any."""
+    try:
+        return decoder(message)
+    except (AttributeError, LookupError, TypeError, ValueError) as cause:
+        raise Failure(ProtocolError, f"a reply has the wrong shape: {cause!r}") from None
+
+
+def expect(kind: type[T], value: object) -> T:
+    if not isinstance(value, kind):
+        raise TypeError(f"expected {kind.__name__}, not {type(value).__name__}")
+    return value
+
+
+def stored(siblings: Any) -> Stored:
+    for sibling in expect(list, siblings):
+        if type(sibling[0]) is not bytes or len(sibling) < 2:
+            raise TypeError("expected a value and its attributes")
+    checked: Stored = siblings
+    return checked
+
+
+def got(reply: Any) -> Got:
+    return stored(reply[0]), expect(bytes, reply[1]), len(reply) > 3 and reply[3] is True
+
+
+def written(reply: Any) -> bytes:
+    """The context of a `PutDone` or a `Deleted`."""
+    return expect(bytes, reply[0])
+
+
+def page(reply: Any) -> Page:
+    keys = [expect(bytes, key) for key in reply[0]]
+    return Page(keys, expect(bytes, reply[1]), expect(list, reply[2]))
+
+
+def outcomes(decoder: Callable[[Any], T], count: int, reply: Any) -> list[T | Refusal]:
+    items = reply[0]
+    if len(items) != count:
+        raise ValueError(f"{len(items)} outcomes for {count} items")
+    return [decoder(item["Ok"]) if "Ok" in item else _refusal(item["Err"]) for item in items]
+
+
+def decode_refusal(reply: Any) -> Refusal:
+    return decode(_refusal, reply)
+
+
+def _refusal(reply: Any) -> Refusal:
+    kind, message, detail = expect(str, reply[0]), expect(str, reply[1]), reply[2]
+    try:
+        return Refusal(kind, message, *_variant(detail))
+    except (AttributeError, LookupError, TypeError, ValueError):
+        # The detail comes from a newer node; the kind still says what to do.
+        return Refusal(kind, message, "Other", None)
+
+
+# The fields that the client acts on, by their position.
+_FIELDS: dict[str, dict[int, Callable[[Any], object]]] = {
+    "Overloaded": {0: lambda field: expect(int, field)},
+    "WrongStamp": {1: lambda field: expect(int, field)},
+    "Outranked": {0: lambda field: expect(bytes, field), 1: lambda field: expect(int, field)},
+    "TooManySiblings": {4: stored, 5: lambda field: expect(bytes, field)},
+    "RecordTooLarge": {3: stored, 4: lambda field: expect(bytes, field)},
+}
+
+
+def _variant(detail: Any) -> tuple[str, Any]:
+    [(name, fields)] = [(detail, None)] if isinstance(detail, str) else detail.items()
+    for position, check in _FIELDS.get(name, {}).items():
+        check(expect(list, fields)[position])
+    return name, fields

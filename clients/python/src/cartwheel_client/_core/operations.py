@@ -1,0 +1,173 @@
+"""The requests of one bucket, with values in the type of its codec."""
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import Any, Generic, TypeVar
+
+from ..codec import BYTES, Codec
+from ..errors import BadValue, BatchError, Conflict, Error, IncompleteListing
+from ..values import Key, Object, PutItem, Written
+from . import batch, messages, refusals
+from .exchange import Exchange, Request
+from .follower import Follower
+from .items import READ_OPTIONS, WRITE_OPTIONS, Quorums, Read, Write, as_bytes, key_bytes, quorums
+from .steps import Steps
+
+T = TypeVar("T")
+R = TypeVar("R")
+D = TypeVar("D")
+
+Options = Mapping[str, Any]
+
+_PAGE_KEYS = 1000
+
+
+class Operations(Generic[T]):
+    def __init__(self, exchange: Exchange, follower: Follower, name: str, codec: Codec[T]) -> None:
+        self._exchange, self._follower, self._name, self._codec = exchange, follower, name, codec
+
+    def deadline(self, options: Options) -> float:
+        return self._exchange.deadline(options.get("timeout"))
+
+    def get(self, key: Key, context: bytes, options: Options) -> Steps[Object[T]]:
+        levels = quorums(options, READ_OPTIONS)
+        return self.read(key_bytes(key), context, levels, self.deadline(options))
+
+    def put(self, item: PutItem[T], options: Options) -> Steps[Written]:
+        return self.write(item, quorums(options, WRITE_OPTIONS), self.deadline(options))
+
+    def delete(
+        self, key: Key, context: bytes, request_id: str | bytes | None, options: Options
+    ) -> Steps[Written]:
+        write = self._delete(key, context, quorums(options, WRITE_OPTIONS), request_id)
+        return self._send(messages.DELETE, write, self.deadline(options))
+
+    def read(
+        self, key: bytes, context: bytes, levels: Quorums, deadline: float
+    ) -> Steps[Object[T]]:
+        body = messages.pack((self._name, key, as_bytes("a context", context), levels))
+        request = Request(messages.GET, lambda: body, messages.got)
+        return self._object((yield from self._ask(request, key, deadline)))
+
+    def write(self, item: PutItem[T], levels: Quorums, deadline: float) -> Steps[Written]:
+        return self._send(messages.PUT, self._put(item, levels), deadline)
+
+    def get_many(self, keys: Iterable[Key], options: Options) -> Steps[list[Object[T]]]:
+        if isinstance(keys, str | bytes):
+            raise TypeError("expected several keys, not one")
+        levels = quorums(options, READ_OPTIONS)
+        reads = [Read(self._name, key_bytes(key), levels) for key in keys]
+        return self._batch(messages.GET_BATCH, reads, messages.got, self._object, options)
+
+    def put_many(self, items: Iterable[PutItem[T]], options: Options) -> Steps[list[Written]]:
+        levels = quorums(options, WRITE_OPTIONS)
+        writes = [self._put(item, levels) for item in items]
+        return self._batch(messages.PUT_BATCH, writes, messages.written, Written, options)
+
+    def delete_many(
+        self, items: Iterable[tuple[Key, bytes]], options: Options
+    ) -> Steps[list[Written]]:
+        levels = quorums(options, WRITE_OPTIONS)
+        writes = [self._delete(key, context, levels, None) for key, context in items]
+        return self._batch(messages.DELETE_BATCH, writes, messages.written, Written, options)
+
+    def page(self, cursor: bytes, timeout: float | None) -> Steps[messages.Page]:
+        body = messages.pack((self._name, cursor, _PAGE_KEYS))
+        request = Request(messages.LIST, lambda: body, messages.page)
+        page = yield from self._ask(request, None, self._exchange.deadline(timeout))
+        if page.incomplete:
+            error = IncompleteListing(
+                f"keys may be missing: too few owners of {len(page.incomplete)} partitions replied"
+            )
+            error.partitions = page.incomplete
+            raise error
+        return page
+
+    def _put(self, item: PutItem[T], levels: Quorums) -> Write:
+        value = as_bytes("an encoded value (see `codec`)", self._codec.encode(item.value))
+        content_type = self._codec.content_type if item.content_type is None else item.content_type
+        metadata = list((item.metadata or {}).items())
+        attributes = (content_type, metadata) if content_type or metadata else None
+        key, clock = key_bytes(item.key), self._exchange.clock
+        return Write(
+            clock, self._name, key, value, item.context, attributes, levels, item.request_id
+        )
+
+    def _delete(
+        self, key: Key, context: bytes, levels: Quorums, request_id: str | bytes | None
+    ) -> Write:
+        clock = self._exchange.clock
+        return Write(clock, self._name, key_bytes(key), None, context, None, levels, request_id)
+
+    def _send(self, kind: int, write: Write, deadline: float) -> Steps[Written]:
+        request = Request(kind, lambda: messages.pack(write.fields()), messages.written)
+        request.restamp = write.restamp
+        return Written((yield from self._ask(request, write.key, deadline, write.is_repeat)))
+
+    def _ask(
+        self, request: Request[R], key: bytes | None, deadline: float, is_repeat: bool = False
+    ) -> Steps[R]:
+        yield from self._follower.refresh(deadline)
+        if key is not None:
+            request.owners = self._follower.owners(self._name, key)
+        attempts = self._exchange.attempts(request.kind, deadline)
+        attempts.is_repeat = is_repeat
+        try:
+            return (yield from self._exchange.ask(request, attempts))
+        except Conflict as conflict:
+            self._add_siblings(conflict)
+            raise
+
+    def _batch(
+        self,
+        kind: int,
+        items: Sequence[Read | Write],
+        decode: Callable[[Any], D],
+        result: Callable[[D], R],
+        options: Options,
+    ) -> Steps[list[R]]:
+        deadline = self.deadline(options)
+        yield from self._follower.refresh(deadline)
+        replies = yield from batch.ask(self._exchange, kind, items, decode, deadline)
+        outcomes = [self._outcome(reply, result) for reply in replies]
+        results = [outcome for outcome in outcomes if not isinstance(outcome, Error)]
+        if len(results) < len(outcomes):
+            raise _batch_error(outcomes)
+        return results
+
+    def _outcome(self, reply: D | Error, result: Callable[[D], R]) -> R | Error:
+        try:
+            if not isinstance(reply, Error):
+                return result(reply)
+            if isinstance(reply, Conflict):
+                self._add_siblings(reply)
+            return reply
+        except BadValue as error:
+            return error
+
+    def _add_siblings(self, conflict: Conflict) -> None:
+        if conflict.refusal and (carried := refusals.siblings(conflict.refusal)):
+            stored, context = carried
+            conflict.values, conflict.context = self._values(stored, context), context
+
+    def _object(self, got: messages.Got) -> Object[T]:
+        stored, context, from_fallbacks = got
+        return Object(self._values(stored, context), context, from_fallbacks, stored)
+
+    def _values(self, stored: messages.Stored, context: bytes) -> list[T]:
+        values = [sibling[0] for sibling in stored]
+        if self._codec is BYTES:
+            return values
+        try:
+            return [self._codec.decode(value) for value in values]
+        except Exception as cause:
+            error = BadValue(f"can't decode a value in {self._name}: {type(cause).__name__}")
+            error.values, error.context = values, context
+            raise error from cause
+
+
+def _batch_error(outcomes: Sequence[object]) -> BatchError:
+    failed = [outcome for outcome in outcomes if isinstance(outcome, Error)]
+    error = BatchError(f"{len(failed)} of {len(outcomes)} items failed; the first: {failed[0]}")
+    error.outcomes, error.__cause__ = outcomes, failed[0]
+    error.outcome_is_unknown = any(item.outcome_is_unknown for item in failed)
+    return error

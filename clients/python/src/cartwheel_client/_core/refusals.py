@@ -1,0 +1,56 @@
+"""What a node's error means for the client."""
+
+from .. import errors
+from ..errors import Error, Refusal
+from .messages import Stored
+from .steps import Failure
+
+_BY_NAME: dict[str, type[Error]] = {
+    "BadContext": errors.BadContext,
+    "ContextRequired": errors.ContextRequired,
+    "Forbidden": errors.Forbidden,
+    "Overloaded": errors.Overloaded,
+    "RecordTooLarge": errors.RecordTooLarge,
+    "TimedOut": errors.TimedOut,
+    "TlsRequired": errors.TlsRequired,
+    "TooManySiblings": errors.TooManySiblings,
+    "Unauthenticated": errors.Unauthenticated,
+    "UnknownBucket": errors.UnknownBucket,
+}
+
+_BY_KIND: dict[str, type[Error]] = {
+    "Retry": errors.Unavailable,
+    "RetryElsewhere": errors.Unavailable,
+    # For a read. A write in doubt is wrapped in `OutcomeUnknown`, whatever its last error.
+    "OutcomeUnknown": errors.Unavailable,
+    "FixRequest": errors.InvalidRequest,
+    "Conflict": errors.Conflict,
+    "NotAllowed": errors.NotAllowed,
+}
+
+
+def failure(refusal: Refusal) -> Failure:
+    error = _BY_NAME.get(refusal.name) or _BY_KIND.get(refusal.kind, Error)
+    return Failure(error, refusal.message, refusal)
+
+
+def leaves_outcome_open(refusal: Refusal) -> bool:
+    """A kind that this client does not know promises nothing."""
+    return refusal.kind == "OutcomeUnknown" or refusal.kind not in _BY_KIND
+
+
+def is_worth_a_retry(refusal: Refusal) -> bool:
+    if refusal.kind == "OutcomeUnknown":
+        return refusal.name not in ("Outranked", "CallLost", "LayoutUndecided")
+    return refusal.kind in ("Retry", "RetryElsewhere")
+
+
+def retry_after(refusal: Refusal) -> float:
+    """The seconds that the node asks the client to wait."""
+    return float(refusal.details[0]) / 1000 if refusal.name == "Overloaded" else 0.0
+
+
+def siblings(refusal: Refusal) -> tuple[Stored, bytes] | None:
+    """The siblings that the error carries, and the context that covers them."""
+    at = {"TooManySiblings": 4, "RecordTooLarge": 3}.get(refusal.name)
+    return None if at is None else (refusal.details[at], refusal.details[at + 1])

@@ -1,0 +1,47 @@
+"""The settings of a client."""
+
+import ssl
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+
+
+@dataclass(frozen=True)
+class Settings:
+    endpoints: tuple[str, ...]
+    tls: ssl.SSLContext | None
+    user: str | None
+    password: str | None = field(repr=False)
+    timeout: float
+    attempt_timeout: float
+    connect_timeout: float
+    retries: int
+    follow_layout: bool
+    zone: str | None
+    cluster: bytes | None
+    name: str
+
+    def __post_init__(self) -> None:
+        if not self.endpoints:
+            raise ValueError("at least one endpoint is required")
+        for endpoint in self.endpoints:
+            address(endpoint)
+        if (self.user is None) != (self.password is None):
+            raise ValueError("`user` and `password` must be given together")
+        if self.password is not None and self.tls is None:
+            raise ValueError("a password needs `tls`: it would be sent unencrypted")
+        if min(self.timeout, self.attempt_timeout, self.connect_timeout) <= 0 or self.retries < 0:
+            raise ValueError("timeouts must be positive, and `retries` must not be negative")
+        if self.zone is not None and not self.follow_layout:
+            raise ValueError("`zone` needs `follow_layout`")
+
+
+def endpoint_list(endpoints: str | Iterable[str]) -> tuple[str, ...]:
+    listed = endpoints.split(",") if isinstance(endpoints, str) else endpoints
+    return tuple(dict.fromkeys(endpoint.strip() for endpoint in listed))
+
+
+def address(endpoint: str) -> tuple[str, int]:
+    host, _, port = endpoint.rpartition(":")
+    if not host or not port.isdecimal() or not 0 < int(port) < 65536:
+        raise ValueError(f"an endpoint must be HOST:PORT, not {endpoint!r}")
+    return host.removeprefix("[").removesuffix("]"), int(port)

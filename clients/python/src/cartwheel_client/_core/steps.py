@@ -1,0 +1,85 @@
+"""What the core asks of a transport, and what the transport answers."""
+
+import enum
+from collections.abc import Callable, Generator
+from dataclasses import dataclass
+from typing import NamedTuple, TypeAlias, TypeVar
+
+from ..errors import Error, Refusal
+
+T = TypeVar("T")
+
+
+class Frame(NamedTuple):
+    """A reply."""
+
+    kind: int
+    flags: int
+    call_id: int
+    epoch: int
+    body: bytes
+
+
+class Failure(Exception):
+    """Why an attempt failed; `error` is the class that the caller would see."""
+
+    def __init__(self, error: type[Error], message: str, refusal: Refusal | None = None) -> None:
+        super().__init__(message)
+        self.error = error
+        self.refusal = refusal
+
+
+class Stage(enum.Enum):
+    """How far a call got."""
+
+    CONNECTING = enum.auto()
+    UNSENT = enum.auto()
+    SENT = enum.auto()
+
+
+@dataclass(frozen=True)
+class Lost:
+    """A call without a reply."""
+
+    failure: Failure
+    stage: Stage
+
+
+@dataclass(slots=True)
+class Call:
+    """Send one request, and answer with its `Frame` or with `Lost`."""
+
+    endpoint: str
+    kind: int
+    flags: int
+    encode: Callable[[], bytes]
+    """Makes the body. Called once connected, since a stamp needs the time of a handshake."""
+    deadline: float
+    """The end of the whole request, by `time.monotonic`."""
+    patience: float
+    """Seconds to wait for the reply, once connected."""
+    began: float
+    """When the wait for the reply began; the transport moves this past its handshake."""
+
+    def begin(self, now: float) -> float:
+        """Starts the wait for the reply, and returns its end."""
+        self.began = now
+        return min(self.deadline, now + self.patience)
+
+
+@dataclass(frozen=True)
+class Sleep:
+    """Wait before the next attempt."""
+
+    seconds: float
+
+
+@dataclass(frozen=True)
+class Retire:
+    """Use this endpoint's open connections for no further call."""
+
+    endpoint: str
+
+
+Step: TypeAlias = Call | Sleep | Retire
+Steps: TypeAlias = Generator[Step, Frame | Lost | None, T]

@@ -1,0 +1,1 @@
+"""The transports, which carry out the steps of the core on sockets."""

@@ -1,0 +1,151 @@
+"""The asyncio transport. All tasks of an event loop share one connection to each endpoint."""
+
+import asyncio
+import contextlib
+import functools
+import time
+from typing import TypeVar
+
+from .. import _fork
+from .._core.exchange import Exchange
+from .._core.settings import address
+from .._core.steps import Call, Failure, Frame, Lost, Retire, Sleep, Stage, Steps
+from . import sockets
+from .pipeline import Pipeline
+
+T = TypeVar("T")
+
+
+class _Pool:
+    """The connections of one event loop."""
+
+    def __init__(self, exchange: Exchange) -> None:
+        self._exchange = exchange
+        self._open: dict[str, Pipeline] = {}
+        self._opening: dict[str, asyncio.Task[Pipeline | Failure]] = {}
+        self._is_closed = False
+
+    async def call(self, call: Call) -> Frame | Lost:
+        if call.deadline <= time.monotonic():
+            return Lost(sockets.no_time(), Stage.UNSENT)
+        pipeline = self._open.get(call.endpoint)
+        if pipeline is None or pipeline.ended is not None:
+            opened = await self._wait_for_connection(call)
+            if isinstance(opened, Failure):
+                return Lost(opened, Stage.CONNECTING)
+            pipeline = opened
+        return await pipeline.call(call)
+
+    def retire(self, endpoint: str) -> None:
+        if (pipeline := self._open.pop(endpoint, None)) is not None:
+            pipeline.retire()
+
+    def close(self) -> list["asyncio.Task[Pipeline | Failure]"]:
+        """Closes all connections, and returns the tasks that are still to end."""
+        self._is_closed = True
+        for pipeline in self._open.values():
+            pipeline.close()
+        for task in self._opening.values():
+            task.cancel()
+        return list(self._opening.values())
+
+    async def _wait_for_connection(self, call: Call) -> Pipeline | Failure:
+        if self._is_closed:
+            return sockets.closed()
+        # In a task of its own, since other callers wait for it too and this one may be cancelled.
+        task = self._opening.get(call.endpoint)
+        if task is None or task.done():
+            task = self._opening[call.endpoint] = asyncio.create_task(self._connect(call.endpoint))
+        await asyncio.wait([task], timeout=call.deadline - time.monotonic())
+        if not task.done() or task.cancelled():
+            return sockets.not_welcomed()
+        opened = task.result()
+        return opened if isinstance(opened, Failure) else opened.ended or opened
+
+    async def _connect(self, endpoint: str) -> Pipeline | Failure:
+        settings, began = self._exchange.settings, time.monotonic()
+        pipeline = Pipeline(settings, functools.partial(self._failed, endpoint))
+        try:
+            await asyncio.wait_for(self._greet(pipeline, endpoint), settings.connect_timeout)
+            self._open[endpoint] = pipeline
+            return pipeline
+        except Failure as refused:
+            failure = refused
+        except asyncio.TimeoutError:
+            failure = sockets.not_welcomed()
+        except (OSError, UnicodeError) as cause:
+            failure = sockets.unconnected(cause)
+        finally:
+            if self._is_closed or self._open.get(endpoint) is not pipeline:
+                pipeline.close()
+        self._failed(endpoint, began)
+        return failure
+
+    async def _greet(self, pipeline: Pipeline, endpoint: str) -> None:
+        loop, (host, port) = asyncio.get_running_loop(), address(endpoint)
+        await loop.create_connection(lambda: pipeline, host, port, ssl=self._exchange.settings.tls)
+        welcome = await pipeline.welcome
+        if isinstance(welcome, Failure):
+            raise welcome
+        self._exchange.clock.observe(welcome.time_ms)
+
+    def _failed(self, endpoint: str, began: float) -> None:
+        # Callers that cancel sooner than the client times out would never report a dead node.
+        now = time.monotonic()
+        self._exchange.health.failed(endpoint, began, now, now - began)
+
+
+class Transport(_fork.ForkAware):
+    """Runs requests in the calling task. Each event loop gets connections of its own."""
+
+    def __init__(self, exchange: Exchange) -> None:
+        self._exchange = exchange
+        self._pools: dict[asyncio.AbstractEventLoop, _Pool] = {}
+        self._is_closed = False
+        super().__init__()
+
+    def after_fork(self) -> None:
+        self._pools = {}
+
+    async def run(self, steps: Steps[T]) -> T:
+        pool = self._pool()
+        answer: Frame | Lost | None = None
+        while True:
+            try:
+                step, answer = steps.send(answer), None
+            except StopIteration as end:
+                result: T = end.value
+                return result
+            match step:
+                case Call():
+                    answer = await pool.call(step)
+                case Sleep(seconds):
+                    await asyncio.sleep(seconds)
+                case Retire(endpoint):
+                    pool.retire(endpoint)
+
+    async def close(self) -> None:
+        _fork.check()
+        self._is_closed = True
+        pools, self._pools = self._pools, {}
+        own = pools.pop(asyncio.get_running_loop(), None)
+        for loop, pool in pools.items():
+            # The error of a loop that is closed; its sockets close when they are collected.
+            with contextlib.suppress(RuntimeError):
+                loop.call_soon_threadsafe(pool.close)
+        if own is not None:
+            await asyncio.gather(*own.close(), return_exceptions=True)
+            # An aborted transport closes its socket in the next turn of the loop.
+            await asyncio.sleep(0)
+
+    def _pool(self) -> _Pool:
+        _fork.check()
+        if self._is_closed:
+            raise RuntimeError("the client is closed")
+        loop = asyncio.get_running_loop()
+        if loop not in self._pools:
+            for other in list(self._pools):
+                if other.is_closed():
+                    self._pools.pop(other, None)
+            self._pools[loop] = _Pool(self._exchange)
+        return self._pools[loop]

@@ -1,0 +1,136 @@
+"""The asyncio client."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping
+from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
+
+from ._base import BaseClient
+from ._core.operations import Operations
+from ._core.update import Update
+from ._io.asynchronous import Transport
+from .codec import BYTES, Codec
+from .options import ReadOptions, UpdateOptions, WriteOptions
+from .values import Key, Object, PutItem, Updated, Written
+
+if TYPE_CHECKING:
+    from typing_extensions import Self, Unpack
+
+T = TypeVar("T")
+
+
+class AsyncClient(BaseClient):
+    """An asyncio client, which pipelines the requests of all tasks.
+
+    A task may be cancelled at any time; a write that is cancelled may still be applied.
+    """
+
+    def _create_transport(self) -> None:
+        self._transport = Transport(self._exchange)
+
+    @overload
+    def bucket(self, name: str) -> AsyncBucket[bytes]: ...
+    @overload
+    def bucket(self, name: str, codec: Codec[T]) -> AsyncBucket[T]: ...
+    def bucket(self, name: str, codec: Codec[Any] = BYTES) -> AsyncBucket[Any]:
+        """The bucket of this name, with values in the type of `codec`. This sends no request."""
+        return AsyncBucket(self._transport, Operations(self._exchange, self._follower, name, codec))
+
+    async def close(self) -> None:
+        """Closes the connections; calls in flight fail."""
+        await self._transport.close()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+
+class AsyncBucket(Generic[T]):
+    """The keys of one bucket; see `AsyncClient.bucket`."""
+
+    def __init__(self, transport: Transport, operations: Operations[T]) -> None:
+        self._run, self._operations = transport.run, operations
+
+    async def get(
+        self, key: Key, *, context: bytes = b"", **options: Unpack[ReadOptions]
+    ) -> Object[T]:
+        """Reads a key. With a `context`, the result is at least as new as that context."""
+        return await self._run(self._operations.get(key, context, options))
+
+    async def update(
+        self,
+        key: Key,
+        resolve: Callable[[list[T]], T],
+        change: Callable[[T | None], T],
+        **options: Unpack[UpdateOptions],
+    ) -> Updated[T]:
+        """Reads a key, merges its siblings, applies a change, and replaces what was read.
+
+        `resolve` is called only for two or more siblings; `change` gets `None` for a missing key.
+        Both are called again if the write was refused for a conflict, but never after a write
+        that may have been applied.
+        """
+        return await self._run(Update(self._operations, key, resolve, change, options).run())
+
+    async def put(
+        self,
+        key: Key,
+        value: T,
+        *,
+        context: bytes = b"",
+        content_type: str | None = None,
+        metadata: Mapping[str, str] | None = None,
+        request_id: str | bytes | None = None,
+        **options: Unpack[WriteOptions],
+    ) -> Written:
+        """Replaces the values that `context` covers. Without a context, this adds a sibling.
+
+        Calls with the same `request_id` and the same content count as one write, if they are made
+        within a minute of the first.
+        """
+        item = PutItem(key, value, context, content_type, metadata, request_id)
+        return await self._run(self._operations.put(item, options))
+
+    async def delete(
+        self,
+        key: Key,
+        context: bytes,
+        *,
+        request_id: str | bytes | None = None,
+        **options: Unpack[WriteOptions],
+    ) -> Written:
+        """Removes the values that `context` covers; a concurrent write survives."""
+        return await self._run(self._operations.delete(key, context, request_id, options))
+
+    async def get_many(
+        self, keys: Iterable[Key], **options: Unpack[ReadOptions]
+    ) -> list[Object[T]]:
+        """Reads keys in batches, and returns them in order. Raises `BatchError` if any fails."""
+        return await self._run(self._operations.get_many(keys, options))
+
+    async def put_many(
+        self, items: Iterable[PutItem[T]], **options: Unpack[WriteOptions]
+    ) -> list[Written]:
+        """Writes independent items in batches. Raises `BatchError` if any fails."""
+        return await self._run(self._operations.put_many(items, options))
+
+    async def delete_many(
+        self, items: Iterable[tuple[Key, bytes]], **options: Unpack[WriteOptions]
+    ) -> list[Written]:
+        """Deletes pairs of key and context in batches. Raises `BatchError` if any fails."""
+        return await self._run(self._operations.delete_many(items, options))
+
+    async def keys(self, *, timeout: float | None = None) -> AsyncIterator[bytes]:
+        """Yields all keys, in no useful order. The `timeout` applies to each page of keys.
+
+        Raises `IncompleteListing` rather than skip keys whose owners are down.
+        """
+        cursor = b""
+        while True:
+            page = await self._run(self._operations.page(cursor, timeout))
+            for key in page.keys:
+                yield key
+            if not (cursor := page.next):
+                return

@@ -1,0 +1,128 @@
+"""The blocking client."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
+
+from ._base import BaseClient
+from ._core.operations import Operations
+from ._core.update import Update
+from ._io.blocking import Transport
+from .codec import BYTES, Codec
+from .options import ReadOptions, UpdateOptions, WriteOptions
+from .values import Key, Object, PutItem, Updated, Written
+
+if TYPE_CHECKING:
+    from typing_extensions import Self, Unpack
+
+T = TypeVar("T")
+
+
+class Client(BaseClient):
+    """A blocking client. Create one for the whole process: threads and forks may share it."""
+
+    def _create_transport(self) -> None:
+        self._transport = Transport(self._exchange)
+
+    @overload
+    def bucket(self, name: str) -> Bucket[bytes]: ...
+    @overload
+    def bucket(self, name: str, codec: Codec[T]) -> Bucket[T]: ...
+    def bucket(self, name: str, codec: Codec[Any] = BYTES) -> Bucket[Any]:
+        """The bucket of this name, with values in the type of `codec`. This sends no request."""
+        return Bucket(self._transport, Operations(self._exchange, self._follower, name, codec))
+
+    def close(self) -> None:
+        """Closes the connections; calls in other threads finish first."""
+        self._transport.close()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+
+class Bucket(Generic[T]):
+    """The keys of one bucket; see `Client.bucket`."""
+
+    def __init__(self, transport: Transport, operations: Operations[T]) -> None:
+        self._run, self._operations = transport.run, operations
+
+    def get(self, key: Key, *, context: bytes = b"", **options: Unpack[ReadOptions]) -> Object[T]:
+        """Reads a key. With a `context`, the result is at least as new as that context."""
+        return self._run(self._operations.get(key, context, options))
+
+    def update(
+        self,
+        key: Key,
+        resolve: Callable[[list[T]], T],
+        change: Callable[[T | None], T],
+        **options: Unpack[UpdateOptions],
+    ) -> Updated[T]:
+        """Reads a key, merges its siblings, applies a change, and replaces what was read.
+
+        `resolve` is called only for two or more siblings; `change` gets `None` for a missing key.
+        Both are called again if the write was refused for a conflict, but never after a write
+        that may have been applied.
+        """
+        return self._run(Update(self._operations, key, resolve, change, options).run())
+
+    def put(
+        self,
+        key: Key,
+        value: T,
+        *,
+        context: bytes = b"",
+        content_type: str | None = None,
+        metadata: Mapping[str, str] | None = None,
+        request_id: str | bytes | None = None,
+        **options: Unpack[WriteOptions],
+    ) -> Written:
+        """Replaces the values that `context` covers. Without a context, this adds a sibling.
+
+        Calls with the same `request_id` and the same content count as one write, if they are made
+        within a minute of the first.
+        """
+        item = PutItem(key, value, context, content_type, metadata, request_id)
+        return self._run(self._operations.put(item, options))
+
+    def delete(
+        self,
+        key: Key,
+        context: bytes,
+        *,
+        request_id: str | bytes | None = None,
+        **options: Unpack[WriteOptions],
+    ) -> Written:
+        """Removes the values that `context` covers; a concurrent write survives."""
+        return self._run(self._operations.delete(key, context, request_id, options))
+
+    def get_many(self, keys: Iterable[Key], **options: Unpack[ReadOptions]) -> list[Object[T]]:
+        """Reads keys in batches, and returns them in order. Raises `BatchError` if any fails."""
+        return self._run(self._operations.get_many(keys, options))
+
+    def put_many(
+        self, items: Iterable[PutItem[T]], **options: Unpack[WriteOptions]
+    ) -> list[Written]:
+        """Writes independent items in batches. Raises `BatchError` if any fails."""
+        return self._run(self._operations.put_many(items, options))
+
+    def delete_many(
+        self, items: Iterable[tuple[Key, bytes]], **options: Unpack[WriteOptions]
+    ) -> list[Written]:
+        """Deletes pairs of key and context in batches. Raises `BatchError` if any fails."""
+        return self._run(self._operations.delete_many(items, options))
+
+    def keys(self, *, timeout: float | None = None) -> Iterator[bytes]:
+        """Yields all keys, in no useful order. The `timeout` applies to each page of keys.
+
+        Raises `IncompleteListing` rather than skip keys whose owners are down.
+        """
+        cursor = b""
+        while True:
+            page = self._run(self._operations.page(cursor, timeout))
+            yield from page.keys
+            if not (cursor := page.next):
+                return

@@ -1,0 +1,138 @@
+"""Exceptions. A write that may have been applied always raises `OutcomeUnknown`."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Any
+
+
+@dataclass(frozen=True)
+class Refusal:
+    """An error as a node sent it. The client protocol lists the names and their fields."""
+
+    kind: str
+    message: str
+    name: str
+    details: Any
+
+    def __repr__(self) -> str:
+        # The details may hold stored values, which don't belong in a log.
+        return f"Refusal({self.name}: {self.message})"
+
+
+@dataclass(frozen=True)
+class Attempt:
+    """A failed attempt of a request."""
+
+    endpoint: str
+    error: "type[Error]"
+    message: str
+    refusal: Refusal | None = None
+    in_doubt: bool = False
+    """Whether the request was a write that this attempt may have applied."""
+
+
+class Error(Exception):
+    """Base class of all errors of requests. The client has already retried within the timeout."""
+
+    attempts: Sequence[Attempt] = ()
+    refusal: Refusal | None = None
+    """The node's error, if one ended the request."""
+    outcome_is_unknown: bool = False
+    """If false, the request has written nothing."""
+
+
+class OutcomeUnknown(Error):
+    """The write may have been applied, or may still be. `__cause__` is its last error."""
+
+    outcome_is_unknown = True
+
+
+class Unavailable(Error):
+    """Nothing was written, and the same request may succeed later."""
+
+
+class Unreachable(Unavailable):
+    """No endpoint accepted a connection, or every connection broke."""
+
+
+class TimedOut(Unavailable):
+    """A read got no result in time, or a write could not be sent in time."""
+
+
+class Overloaded(Unavailable):
+    """Backpressure: the nodes have too many requests in flight."""
+
+
+class IncompleteListing(Unavailable):
+    """Too many owners of some partitions are down, so a listing would miss keys."""
+
+    partitions: Sequence[int] = ()
+
+
+class InvalidRequest(Error):
+    """Nothing was written, and the same request would fail again."""
+
+
+class UnknownBucket(InvalidRequest):
+    """No bucket has that name."""
+
+
+class BadContext(InvalidRequest):
+    """The context was not made by this cluster for this key."""
+
+
+class RequestTooLong(InvalidRequest):
+    """The request is over the frame limit of the nodes, and was not sent."""
+
+
+class Conflict(Error):
+    """The key has siblings. Merge `values`, and put the result with `context`."""
+
+    values: Sequence[Any] = ()
+    context: bytes = b""
+
+
+class TooManySiblings(Conflict):
+    """The put would take the key over its limits; `values` are the stored siblings."""
+
+
+class RecordTooLarge(Conflict):
+    """The siblings don't fit into one reply; `values` are those that fit."""
+
+
+class ContextRequired(Conflict):
+    """The write needs the context of a read. This error has no values: read the key."""
+
+
+class NotAllowed(Error):
+    """The cluster refuses this client or this request."""
+
+
+class TlsRequired(NotAllowed):
+    """The node speaks TLS, and the client has no `tls`."""
+
+
+class Unauthenticated(NotAllowed):
+    """The user, the password or the certificate is wrong or missing."""
+
+
+class Forbidden(NotAllowed):
+    """The user lacks the role for this request in this bucket."""
+
+
+class ProtocolError(Error):
+    """A node sent an invalid reply."""
+
+
+class BadValue(Error):
+    """The codec can't decode a stored value. A write with `context` replaces all `values`."""
+
+    values: Sequence[bytes] = ()
+    context: bytes = b""
+
+
+class BatchError(Error):
+    """Some items of a batch failed; the other items are done."""
+
+    outcomes: Sequence[Any] = ()
+    """For each item, in order, its result or its `Error`."""

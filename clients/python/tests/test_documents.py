@@ -1,0 +1,103 @@
+"""Runs the snippets of the documents, in their order.
+
+A comment `# prints: TEXT` is the next line that its snippet must print.
+A Python snippet that begins with `# test_NAME.py` is run by pytest.
+"""
+
+import contextlib
+import io
+import os
+import re
+import subprocess
+import sys
+from pathlib import Path
+from typing import Any
+
+import pytest
+from secure_node import PASSWORD, SecureNode
+from support import PACKAGE, PATIENCE, ROOT
+
+from cartwheel_client.testing import LocalCluster
+
+
+def section(text: str, title: str) -> str:
+    found = re.search(rf"^## {title}\n.*?(?=^## |\Z)", text, re.MULTILINE | re.DOTALL)
+    assert found, f"no section {title}"
+    return found[0]
+
+
+class Reader:
+    """Someone who tries a document on a new cluster."""
+
+    def __init__(self, cluster: LocalCluster, directory: Path) -> None:
+        self._directory, self._installed = directory, directory / "installed"
+        self._names: dict[str, Any] = {"__name__": "__main__"}
+        self.addresses = {f"127.0.0.1:74{n}0": at for n, at in enumerate(cluster.endpoints)}
+        self.addresses["http://127.0.0.1:7402"] = cluster.http_urls[0]
+        programs = [Path(sys.executable).parent, Path(cluster.program).parent, os.environ["PATH"]]
+        self._environment = os.environ | {
+            "PATH": os.pathsep.join(map(str, programs)),
+            "CARTWHEEL": cluster.program,
+            "CARTWHEEL_ENDPOINTS": ",".join(cluster.endpoints),
+            "PYTHONPATH": str(self._installed),
+            "no_proxy": "*",
+            # `pip install` builds the wheel and installs it here, without a network.
+            "PIP_TARGET": str(self._installed),
+            "PIP_NO_INDEX": "1",
+            "PIP_NO_DEPS": "1",
+            "PIP_NO_BUILD_ISOLATION": "0",
+        }
+
+    def follow(self, text: str) -> None:
+        snippets = re.findall(r"^```(\w*)\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)
+        assert snippets
+        for language, code in snippets:
+            for written, real in self.addresses.items():
+                code = code.replace(written, real)
+            printed = {"python": self._python, "sh": self._shell}[language](code)
+            if expected := re.findall(r"# prints: (.*)", code):
+                assert printed.splitlines() == expected, code
+
+    def _python(self, code: str) -> str:
+        if name := re.match(r"# (test_\w+\.py)\n", code):
+            assert (self._installed / "cartwheel_client" / "py.typed").exists()
+            (self._directory / name[1]).write_text(code)
+            return self._shell(f"python -m pytest --basetemp=inner {name[1]}")
+        with contextlib.redirect_stdout(io.StringIO()) as printed:
+            exec(code, self._names)
+        return printed.getvalue()
+
+    def _shell(self, code: str) -> str:
+        done = subprocess.run(
+            ["bash", "-euo", "pipefail", "-c", code.replace("./clients/python", str(PACKAGE))],
+            cwd=self._directory,
+            env=self._environment,
+            capture_output=True,
+            text=True,
+            timeout=3 * PATIENCE,
+        )
+        assert done.returncode == 0, f"{code}\n{done.stdout}\n{done.stderr}"
+        return done.stdout
+
+
+@pytest.fixture
+def reader(cartwheel_cluster: LocalCluster, tmp_path: Path) -> Reader:
+    return Reader(cartwheel_cluster, tmp_path)
+
+
+def test_the_guide(reader: Reader) -> None:
+    reader.follow((ROOT / "docs" / "GUIDE.md").read_text())
+
+
+def test_the_readme_of_the_project(reader: Reader) -> None:
+    text = (ROOT / "README.md").read_text()
+    reader.follow(section(text, "Python") + section(text, "HTTP"))
+
+
+def test_the_readme_of_the_client(
+    reader: Reader, secure_node: SecureNode, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    reader.addresses["db-1:7400"] = secure_node.endpoint
+    reader.addresses["/etc/shop/cartwheel"] = str(secure_node.directory / "ca-only")
+    monkeypatch.setenv("SHOP_PASSWORD", PASSWORD)
+    reader.follow((PACKAGE / "README.md").read_text())

@@ -1,0 +1,151 @@
+"""The client's bytes against the golden bytes of the nodes, and against the protocol's tables."""
+
+import functools
+import re
+from typing import Any
+
+import pytest
+from support import ROOT
+
+from cartwheel_client import AsyncClient, Error, ProtocolError, Refusal, Sibling
+from cartwheel_client._core import frames, handshake, layout, messages, refusals
+from cartwheel_client._core.operations import Operations
+from cartwheel_client._core.steps import Call, Failure, Frame, Steps
+from cartwheel_client.codec import BYTES
+from cartwheel_client.values import PutItem
+
+CONTEXT = b"a sealed context"
+ID = bytes.fromhex("00112233445566778899aabbccddeeff")
+BLIND = PutItem("cart:1001", b"milk")
+FULL = PutItem("cart:1001", b"milk", CONTEXT, "text/plain", {"language": "français"})
+PROTOCOL = (ROOT / "docs" / "PROTOCOL.md").read_text()
+
+
+def sections(name: str) -> list[tuple[str, bytes]]:
+    text = (ROOT / "tests" / "golden" / f"{name}.hex").read_text()
+    found = re.findall(r"^\[(.*)\]\n([0-9a-f \n]*)", text, re.MULTILINE)
+    return [(label, bytes.fromhex(digits)) for label, digits in found]
+
+
+def golden(name: str, label: str) -> bytes:
+    return dict(sections(f"message_{name}"))[label]
+
+
+@pytest.fixture
+def bucket(monkeypatch: pytest.MonkeyPatch) -> Operations[bytes]:
+    client = AsyncClient("localhost:1")
+    monkeypatch.setattr(client._exchange.clock, "issue", lambda: 1_800_000_000_000 << 16)
+    monkeypatch.setattr("os.urandom", lambda _: ID)
+    return Operations(client._exchange, client._follower, "default", BYTES)
+
+
+def converse(steps: Steps[Any], name: str, request: str, reply: str) -> Any:
+    """Checks the request of an operation, and returns what the operation makes of the reply."""
+    call = next(steps)
+    assert isinstance(call, Call)
+    assert (call.kind, call.encode()) == (int(name[:3]), golden(name, f"request: {request}"))
+    with pytest.raises(StopIteration) as end:
+        steps.send(Frame(call.kind, frames.REPLY, 2, 1, golden(name, f"reply: {reply}")))
+    return end.value.value
+
+
+def test_frames() -> None:
+    known, call_id = dict(sections("frame")), 0x0102030405060708
+    assert frames.encode(17, frames.REQUEST, call_id, 1500, b"body") == known["a request"]
+    assert frames.encode(17, frames.REPEATED, call_id, 1500, b"body") == known["a repeated request"]
+    reader, stream = frames.Reader(), known["a reply"] + known["an error"]
+    read = [frame for byte in stream for frame in reader.feed(bytes([byte]))]
+    assert read == [Frame(17, flags, call_id, 1500, b"body") for flags in (1, 3)]
+    for label in ("a request", "a piece", "the last piece"):
+        with pytest.raises(Failure):
+            list(frames.Reader().feed(known[label]))
+
+
+def test_handshake() -> None:
+    settings = AsyncClient("localhost:1", name="cartwheel-cli")._exchange.settings
+    hello = golden("001_Hello", "request: a client that leaves the cluster open")
+    assert handshake.hello_body(settings) == hello
+    frame = Frame(1, frames.REPLY, 1, 0, golden("001_Hello", "reply: welcome"))
+    assert handshake.welcome(frame) == (1024, 10 << 20, 1_800_000_000_000)
+
+
+def test_get(bucket: Operations[bytes]) -> None:
+    def get(reply: str) -> Any:
+        return converse(
+            bucket.get("cart:1001", b"", {}), "016_Get", "blind, as the bucket says", reply
+        )
+
+    assert get("nothing").values == get("explained").values == []
+    assert get("two siblings").context == CONTEXT
+    french = Sibling(b"", "text/plain", [("language", "français")])
+    assert get("two siblings").siblings == [Sibling(b"milk", "", []), french]
+
+
+def test_quorum_options(bucket: Operations[bytes]) -> None:
+    expected = messages.unpack(golden("016_Get", "request: with a context and all options"))
+    expected[3][1] = expected[3][3] = expected[3][4] = 0
+    expected[3][5] = False
+    options = {"r": "local", "pr": 3, "strict": True, "notfound_ok": True}
+    call = next(bucket.get("cart:1001", CONTEXT, options))
+    assert isinstance(call, Call)
+    assert messages.unpack(call.encode()) == expected
+
+
+def test_put(bucket: Operations[bytes]) -> None:
+    blind = converse(bucket.put(BLIND, {}), "017_Put", "blind, without attributes", "done")
+    full = converse(bucket.put(FULL, {}), "017_Put", "with a context and attributes", "explained")
+    assert blind.context == full.context == CONTEXT
+
+
+def test_deletes(bucket: Operations[bytes], monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("os.urandom", lambda _: (1).to_bytes(16, "big"))
+    one = bucket.delete("cart:1001", CONTEXT, None, {})
+    assert converse(one, "018_Delete", "what a context covers", "done").context == CONTEXT
+    many = bucket.delete_many([("cart:1001", CONTEXT)], {})
+    assert converse(many, "022_DeleteBatch", "one key", "done")[0].context == CONTEXT
+
+
+def test_batches(bucket: Operations[bytes]) -> None:
+    call = next(bucket.put_many([BLIND, FULL], {}))
+    assert isinstance(call, Call)
+    assert call.encode() == golden("021_PutBatch", "request: two keys")
+    reply = messages.unpack(golden("020_GetBatch", "reply: found, failed and not found"))
+    two, failed, nothing = messages.outcomes(messages.got, 3, reply)
+    assert (two[1], nothing) == (CONTEXT, ([], b"", False))  # type: ignore[index]
+    assert isinstance(failed, Refusal)
+    assert failed.name == "ContextRequired"
+
+
+def test_a_page_with_incomplete_partitions_is_an_error(bucket: Operations[bytes]) -> None:
+    with pytest.raises(Error, match="2 partitions"):
+        converse(bucket.page(b"", None), "019_List", "the first page", "a page with more behind it")
+
+
+def test_every_error_is_decoded_and_retried_as_the_protocol_says() -> None:
+    table = dict(re.findall(r"^\| `(\w+)` \|.*\| (yes|no) \|", PROTOCOL, re.MULTILINE))
+    seen = set()
+    for label, body in sections("message_errors"):
+        refusal = messages.decode_refusal(messages.unpack(body))
+        assert refusal.name == label
+        assert refusals.failure(refusal).error not in (Error, ProtocolError)
+        assert refusals.is_worth_a_retry(refusal) == (table[label] == "yes"), label
+        seen.add(label)
+    assert seen >= refusals._BY_NAME.keys()
+
+
+def test_keys_fall_into_the_partitions_of_the_protocol() -> None:
+    rows = re.findall(r"^\| (\d+) \| `(.*)` \| 0x\w+ \| (\d+) \|", PROTOCOL, re.MULTILINE)
+    members = [{"node": n, "client": f"node:{n + 1}", "zone": ""} for n in range(256)]
+    ring = {"epoch": 1, "members": members, "owners": [[n] for n in range(256)]}
+    assert rows
+    for bucket_id, key, partition in rows:
+        buckets = layout.bucket_table([{"bucket": {"name": "b", "id": int(bucket_id), "n": 1}}])
+        owners = layout.Layout(buckets, None, ring).owners("b", key.encode())
+        assert owners == [f"node:{int(partition) + 1}"]
+
+
+def test_layout() -> None:
+    buckets = layout.bucket_table(messages.unpack(golden("033_BucketList", "reply: every rule")))
+    ring = messages.unpack(golden("035_Ring", "reply: one member, two partitions"))
+    table = messages.decode(functools.partial(layout.Layout, buckets, "frankfurt"), ring)
+    assert table.owners("carts", b"k") == list(table.near) == ["127.0.0.1:7400"]

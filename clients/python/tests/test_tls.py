@@ -1,0 +1,88 @@
+"""TLS and users, against a real node."""
+
+import socket
+import ssl
+from pathlib import Path
+
+import pytest
+from secure_node import PASSWORD, SecureNode
+from support import Connect, eventually
+
+import cartwheel_client as cw
+
+
+def tls(node: SecureNode, name: str = "ca-only") -> cw.Tls:
+    return cw.Tls.from_directory(node.directory / name)
+
+
+def test_login_by_certificate(connect: Connect, secure_node: SecureNode, key: str) -> None:
+    bucket = connect(secure_node.endpoint, tls=tls(secure_node, "admin")).bucket("default")
+    value = bytes(range(256)) * 4000
+    bucket.put(key, value)
+    assert bucket.get(key).value() == value
+
+
+def test_login_by_password(connect: Connect, secure_node: SecureNode, key: str) -> None:
+    context = ssl.create_default_context(cafile=secure_node.directory / "admin" / "ca.crt")
+    # The default since Python 3.13.
+    context.verify_flags |= ssl.VERIFY_X509_STRICT
+    client = connect(secure_node.endpoint, tls=context, user="shop", password=PASSWORD)
+    client.bucket("default").put(key, b"v")
+    secure_node.admin("bucket", "create", "private")
+    with pytest.raises(cw.Forbidden):
+        client.bucket("private").get(key)
+
+
+def test_refused_logins(connect: Connect, secure_node: SecureNode) -> None:
+    endpoint, trust = secure_node.endpoint, tls(secure_node)
+    with pytest.raises(cw.TlsRequired):
+        connect(endpoint).bucket("default").get("k")
+    with pytest.raises(cw.Unauthenticated):
+        connect(endpoint, tls=trust).bucket("default").get("k")
+    with pytest.raises(cw.Unauthenticated) as refused:
+        connect(endpoint, tls=trust, user="shop", password="guesswork").bucket("default").get("k")
+    assert len(refused.value.attempts) == 1
+    assert "guesswork" not in repr(refused.value)
+
+
+def test_a_revoked_login_is_renewed(connect: Connect, secure_node: SecureNode) -> None:
+    secure_node.add_user("temp", "--role=read")
+    client = connect(secure_node.endpoint, tls=tls(secure_node), user="temp", password=PASSWORD)
+
+    def is_served() -> bool:
+        try:
+            client.bucket("default").get("k")
+        except cw.Unauthenticated:
+            return False
+        return True
+
+    assert is_served()
+    secure_node.admin("user", "delete", "temp")
+    eventually(lambda: not is_served())
+    secure_node.add_user("temp", "--role=read")
+    eventually(is_served)
+    secure_node.admin("user", "delete", "temp")
+
+
+def test_a_node_of_another_ca_is_not_trusted(
+    connect: Connect, secure_node: SecureNode, tmp_path: Path
+) -> None:
+    secure_node.run("cert", "ca", f"--dir={tmp_path / 'ca'}")
+    client = connect(secure_node.endpoint, tls=cw.Tls.from_directory(tmp_path / "ca"))
+    with pytest.raises(cw.Unreachable, match="CERTIFICATE_VERIFY_FAILED"):
+        client.bucket("default").get("k")
+
+
+def test_the_host_name_is_verified(
+    connect: Connect, secure_node: SecureNode, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    resolve = socket.getaddrinfo
+    monkeypatch.setattr(socket, "getaddrinfo", lambda _, *rest: resolve("127.0.0.1", *rest))
+    endpoint = secure_node.endpoint.replace("127.0.0.1", "impostor.test")
+    with pytest.raises(cw.Unreachable, match="mismatch"):
+        connect(endpoint, tls=tls(secure_node, "admin")).bucket("default").get("k")
+
+
+def test_a_password_is_never_sent_without_tls() -> None:
+    with pytest.raises(ValueError, match="needs `tls`"):
+        cw.Client("localhost:7400", user="shop", password=PASSWORD)
