@@ -25,7 +25,7 @@ FAST := -p cartwheel -p cartwheel-wire -p cartwheel-actors -p cartwheel-client -
 # run. The planted bugs use one core, so the campaign runs beside them.
 CHECKS := demo test fmt-check lint doc planted+sim-short
 
-.PHONY: help demo setup tools install release measure test test-fast planted flips system-test sim sim-cases sim-short golden bench compare figure8 check fmt fmt-check lint doc
+.PHONY: help demo setup tools install release measure test test-python test-fast planted flips system-test sim sim-cases sim-short golden bench compare figure8 check fmt fmt-check lint doc
 .DEFAULT_GOAL := help
 
 help: ## list the targets
@@ -52,6 +52,11 @@ demo: setup ## run local clusters with real data through a crash, a join, a deco
 
 test: setup ## run all tests; faster where cargo-nextest is installed
 	scripts/test $(TESTED)
+	@$(MAKE) --no-print-directory test-python
+
+test-python: setup ## run the tests in Python: client, console, documents, OpenAPI
+	cargo build $(TESTED) --bin cartwheel
+	@scripts/python test
 
 test-fast: ## run the tests that need no RocksDB
 	cargo test $(FAST)
@@ -101,6 +106,7 @@ fmt-check: ## check the formatting
 lint: setup ## run clippy with warnings denied; check licences and sources where cargo-deny is installed
 	cargo clippy --workspace --all-targets -- -D warnings
 	@scripts/same-features $(TESTED)
+	@scripts/python lint
 	@if cargo deny --version >/dev/null 2>&1; then echo cargo deny --workspace check bans licenses sources && cargo deny --workspace check bans licenses sources; \
 	else echo "lint: SKIPPED licences, bans and sources: cargo-deny is not installed (cargo install cargo-deny --locked)"; fi
 
