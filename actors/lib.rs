@@ -24,8 +24,7 @@
 //! | folder | holds |
 //! |---|---|
 //! | `node/` | builds the actors in order, then opens the listeners |
-//! | `server/` | incoming connections: accept loop, handshake, sessions of clients and peers |
-//! | `tls/`, `auth/` | certificates and TLS handshakes; logins, their throttle, and permission checks |
+//! | `server/` | incoming connections: accept loop, handshake, logins, sessions of clients and peers |
 //! | `bridge/` | outgoing connections to peers, calls, and the handlers of calls |
 //! | `shard/` | coordinator and replica, and the dispatch to them |
 //! | `cluster/` | state shared by all nodes: ring and buckets, layout sync, Paxos, gossip, clock offsets |
@@ -34,7 +33,7 @@
 //! | `extension/` | actors of other crates |
 //! | `wire/` | frame I/O: reading, queueing, writing, reply handles (client messages are in `cartwheel-wire`) |
 //! | `supervision/` | restarts after panics |
-//! | `runtime/` | network, clock, entropy, shards and store as parameters; mailboxes, snapshots, stats, range reader |
+//! | `runtime/` | network, TLS, clock, entropy, shards and store as parameters; mailboxes, snapshots, stats |
 //! | `failpoints/` | panics on demand, for tests |
 //!
 //! Every actor is supervised: a panic loses the message being handled, and the actor restarts. An extension restarts
@@ -42,7 +41,6 @@
 //! panic in that task closes the connection.
 
 mod admin;
-mod auth;
 mod background;
 pub mod bridge;
 mod cluster;
@@ -54,10 +52,8 @@ pub mod runtime;
 mod server;
 mod shard;
 pub mod supervision;
-pub mod tls;
 mod wire;
 
 pub use admin::HostFacts;
-pub use auth::{AuthStats, Caller};
 pub use cluster::Members;
-pub use server::{Gateway, Vitals};
+pub use server::{AuthStats, Caller, Gateway, Vitals};

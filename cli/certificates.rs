@@ -31,7 +31,7 @@ pub struct Authority {
 impl Authority {
     /// Creates a CA as `ca.crt` and `ca.key`, and never replaces one.
     pub fn create(directory: &Path) -> Result<Self, Failure> {
-        files::refuse_existing(&directory.join("ca.key"))?;
+        refuse_existing(&directory.join("ca.key"))?;
         // During a rotation two CAs are trusted, and OpenSSL tells them apart by name.
         let mut params = params(
             &format!("Cartwheel CA {:08x}", rand::random::<u32>()),
@@ -150,4 +150,17 @@ pub fn write(directory: &Path, texts: &[(&str, &str)]) -> Result<(), Failure> {
         let path = directory.join(name);
         files::replace(&path, text).map_err(|cause| failed(&path, cause))
     })
+}
+
+/// Refuses to replace a file, which may hold the only copy of a secret.
+pub fn refuse_existing(path: &Path) -> Result<(), Failure> {
+    if path.exists() {
+        let cause = std::io::Error::other("it exists: remove it, or name another --dir");
+        return Err(Failure::File {
+            action: "create",
+            path: path.to_owned(),
+            cause,
+        });
+    }
+    Ok(())
 }

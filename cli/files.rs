@@ -5,8 +5,6 @@ use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
-use crate::failure::Failure;
-
 /// Only the file's owner has access, because the files hold the cluster's secret.
 const OWNER_ONLY: u32 = 0o600;
 
@@ -25,19 +23,6 @@ pub fn replace(path: &Path, text: &str) -> io::Result<()> {
     file.sync_all()?;
     fs::rename(&fresh, path)?;
     File::open(path.with_file_name("."))?.sync_all()
-}
-
-/// Refuses to replace a file, which may hold the only copy of a secret.
-pub fn refuse_existing(path: &Path) -> Result<(), Failure> {
-    if path.exists() {
-        let cause = io::Error::other("it exists: remove it, or name another --dir");
-        return Err(Failure::File {
-            action: "create",
-            path: path.to_owned(),
-            cause,
-        });
-    }
-    Ok(())
 }
 
 /// Opens a file for appending.

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use cartwheel::admission::{Activity, Connection};
 use cartwheel::time::Moment;
+use cartwheel_actors::runtime::tls::Accepted;
 use cartwheel_actors::runtime::{Clock, MonotonicClock};
-use cartwheel_actors::tls::Accepted;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;

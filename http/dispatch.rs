@@ -7,7 +7,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use cartwheel::message::Message;
 use cartwheel::message::client::{BucketCreate, Login, Password, RequestError};
 use cartwheel::message::hello::Hello;
-use cartwheel_actors::tls::Security;
+use cartwheel_actors::runtime::tls::Security;
 use cartwheel_actors::{Caller, Gateway};
 use hyper::body::Incoming;
 use hyper::header::{

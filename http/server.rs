@@ -10,8 +10,8 @@ use std::time::Duration;
 use cartwheel::admission::{Admitted, ConnectionLimits, Connections, Notices};
 use cartwheel::config::{Config, host_of, listed};
 use cartwheel_actors::Gateway;
+use cartwheel_actors::runtime::tls::Tls;
 use cartwheel_actors::runtime::{Clock, MonotonicClock};
-use cartwheel_actors::tls::Tls;
 use tokio::net::TcpListener;
 use tokio::sync::oneshot;
 

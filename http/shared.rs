@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use cartwheel::message::client::RequestError;
 use cartwheel::node::NodeId;
 use cartwheel_actors::Gateway;
-use cartwheel_actors::tls::Tls;
+use cartwheel_actors::runtime::tls::Tls;
 
 use crate::body::BodyBudget;
 use crate::members::Surveys;

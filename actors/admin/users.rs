@@ -1,7 +1,6 @@
 //! Requests for the users in the cluster metadata.
 
 use std::future::ready;
-use std::sync::Arc;
 use std::time::Duration;
 
 use cartwheel::auth::HashedChange;
@@ -9,13 +8,14 @@ use cartwheel::message::client::{RequestError, UserChange, UserDescription, User
 use cartwheel::ring::Ring;
 
 use super::MetadataAdmin;
-use crate::auth::Authenticator;
 use crate::bridge::Router;
+use crate::runtime::Passwords;
 
 #[derive(Clone)]
 pub struct UserAdmin {
     pub metadata: MetadataAdmin,
-    pub auth: Arc<Authenticator>,
+    pub has_tls: bool,
+    pub passwords: Passwords,
 }
 
 impl UserAdmin {
@@ -26,7 +26,7 @@ impl UserAdmin {
     }
 
     fn list(&self) -> Vec<UserDescription> {
-        match self.auth.is_on {
+        match self.has_tls {
             true => self.metadata.layouts.ring.read().users().describe(),
             false => Vec::new(),
         }
@@ -37,7 +37,7 @@ impl UserAdmin {
         change: UserChange,
         wait: Duration,
     ) -> Result<Vec<UserDescription>, RequestError> {
-        if !self.auth.is_on {
+        if !self.has_tls {
             let cause =
                 "users need TLS, without which every client is an admin: see docs/SECURITY.md"
                     .to_owned();
@@ -50,7 +50,7 @@ impl UserAdmin {
         if let Some(password) = password {
             let mut entropy = layouts.entropy.fork();
             let salt = u128::from(entropy.next_u64()) << 64 | u128::from(entropy.next_u64());
-            let hashed = self.auth.passwords.hash(password, salt.to_be_bytes()).await;
+            let hashed = self.passwords.hash(password, salt.to_be_bytes()).await;
             hash = Some(hashed.ok_or(RequestError::Restarted { node: layouts.node })?);
         }
         let change = HashedChange { change, hash };

@@ -16,7 +16,6 @@ use cartwheel::util::RestartRule;
 
 use super::routes::Routes;
 use super::{NodeOptions, StartError, millis};
-use crate::auth::Authenticator;
 use crate::background::{
     AntiEntropyActor, GcActor, HintStoreActor, NodeContext, Published, SchedulerActor,
     SchedulerHandle,
@@ -28,7 +27,7 @@ use crate::cluster::{
 };
 use crate::extension::{Data, Environment, ExtensionStore, NodeHandle, Observers, Registered};
 use crate::runtime::{Mailbox, RangeReader, Snapshot, StoreReader, StoreRebuild, read_metadata};
-use crate::server::Services;
+use crate::server::{Authenticator, Services};
 use crate::shard::{CoordinatorActor, PeerStates, ReplicaActor, ShardDispatcher, UnknownBuckets};
 use crate::supervision::Supervision;
 use crate::wire::ByteBudget;

@@ -12,12 +12,12 @@ use super::parts::Mailboxes;
 use crate::admin::{
     LayoutAdmin, ListAdmin, MetadataAdmin, StatusAdmin, UserAdmin, founding_routes, ring_routes,
 };
-use crate::auth::Authenticator;
 use crate::background::NodeContext;
 use crate::bridge::{Links, MissingHandler, PeerIdentity, Peers, Router};
 use crate::cluster::{ClockWatch, ClusterClock, GossipActor, LayoutSource, Members, RingActor};
 use crate::extension::Registered;
 use crate::runtime::{SharedStats, StoreReader};
+use crate::server::Authenticator;
 use crate::shard::{PeerStates, ShardDispatcher};
 use crate::supervision::Supervision;
 
@@ -45,7 +45,8 @@ impl Routes<'_> {
         let metadata = self.buckets(layouts.clone());
         UserAdmin {
             metadata: metadata.clone(),
-            auth: Arc::clone(&self.auth),
+            has_tls: self.auth.is_on,
+            passwords: self.auth.passwords.clone(),
         }
         .routes(&mut router);
         metadata.routes(&mut router);

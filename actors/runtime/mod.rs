@@ -8,18 +8,20 @@ mod entropy;
 mod mailbox;
 mod metadata;
 mod network;
+mod passwords;
 mod range_reader;
 mod shards;
 mod shared_stats;
 mod snapshot;
 mod store_rebuild;
+pub mod tls;
 
 use std::sync::Arc;
 
 use cartwheel::node::NodeId;
 use cartwheel::store::ReplicaStore;
 
-use crate::tls::Tls;
+use self::tls::Tls;
 
 pub use clock::{Clock, MonotonicClock};
 pub(crate) use completions::{Completions, Sink};
@@ -27,6 +29,7 @@ pub use entropy::{EntropySource, OsEntropy, SeededEntropy};
 pub(crate) use mailbox::{Mailbox, post, post_to};
 pub(crate) use metadata::read_metadata;
 pub use network::{Arriving, Listener, Network, Stream, TcpNetwork};
+pub(crate) use passwords::Passwords;
 pub(crate) use range_reader::{RangeReader, StoreReader};
 pub use shards::{ArbiterShards, LocalShards, Shards};
 pub(crate) use shared_stats::{Locked, SharedStats};

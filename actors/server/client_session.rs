@@ -19,8 +19,8 @@ use super::batch_request::key_requests;
 use super::connection_state::ConnectionState;
 use super::refusals::{REPLACED_TIMEOUT, bad_frame, dismiss, last_frame};
 use super::services::Services;
-use crate::auth::Caller;
 use crate::runtime::Stream;
+use crate::server::Caller;
 use crate::shard::RequestBatch;
 use crate::wire::{BatchReply, FrameReader, Outbox, ReadError, ReplyTo, reply_frame, write_out};
 

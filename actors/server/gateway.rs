@@ -17,9 +17,9 @@ use tokio::sync::{Semaphore, oneshot};
 
 use super::vitals::VitalSources;
 use super::{Services, Vitals};
-use crate::auth::Caller;
 use crate::bridge::CallError;
-use crate::tls::Security;
+use crate::runtime::tls::Security;
+use crate::server::Caller;
 use crate::wire::ReplyTo;
 
 /// The most key requests in flight. A request keeps its credit until it ends, even if its client has left.

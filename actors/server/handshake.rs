@@ -20,9 +20,9 @@ use super::connection_state::ConnectionState;
 use super::peer_session::serve_peer;
 use super::refusals::{REPLACED_TIMEOUT, bad_frame, last_frame, refuse_with};
 use super::services::Services;
-use crate::auth::Caller;
 use crate::runtime::Stream;
-use crate::tls::{Accepted, Security};
+use crate::runtime::tls::{Accepted, Security};
+use crate::server::Caller;
 use crate::wire::{FrameReader, ReadError, reply_frame, send};
 
 /// The timeout for a connection's TLS handshake, `Hello` and login together.

@@ -1,6 +1,7 @@
 //! Incoming connections: accept loop, handshake, and the sessions of clients and peers.
 
 mod accept;
+mod auth;
 mod batch_request;
 mod client_session;
 mod connection_state;
@@ -12,6 +13,7 @@ mod services;
 mod vitals;
 
 pub use accept::Acceptor;
+pub use auth::{AuthStats, Authenticator, Caller};
 pub use gateway::Gateway;
 pub use services::Services;
 pub use vitals::{VitalSources, Vitals};

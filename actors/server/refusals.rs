@@ -13,7 +13,7 @@ use tokio::io::{ReadHalf, WriteHalf};
 
 use super::services::Services;
 use crate::runtime::Stream;
-use crate::tls::Accepted;
+use crate::runtime::tls::Accepted;
 use crate::wire::{FrameReader, Outbox, ReadError, reply_frame, write_out};
 
 /// The timeout for sending an error to a refused connection.

@@ -16,12 +16,12 @@ use cartwheel::node::NodeId;
 use cartwheel::replica::ReplicaError;
 use cartwheel::time::WallTime;
 
-use crate::auth::{Authenticator, Caller};
 use crate::bridge::{PeerConnections, PeerIdentity, Peers, Router};
 use crate::cluster::{ClusterClock, LayoutSyncActor, Members, SyncBuckets};
+use crate::runtime::tls::{Accepted, Tls};
 use crate::runtime::{StoreRebuild, Stream, post};
+use crate::server::{Authenticator, Caller};
 use crate::shard::ShardDispatcher;
-use crate::tls::{Accepted, Tls};
 use crate::wire::ByteBudget;
 
 /// The services shared by a node's listeners.

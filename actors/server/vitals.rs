@@ -9,9 +9,9 @@ use cartwheel::store::{ReplicaStore, StoreStats};
 use cartwheel::time::Moment;
 
 use super::Services;
-use crate::auth::AuthStats;
 use crate::runtime::Snapshot;
-use crate::tls::TlsStats;
+use crate::runtime::tls::TlsStats;
+use crate::server::AuthStats;
 
 #[derive(Clone, Debug)]
 pub struct Vitals {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cartwheel::config::TlsSection;
 use cartwheel::node::NodeId;
-use cartwheel_actors::tls::{Tls, TlsError, TlsPem};
+use cartwheel_actors::runtime::tls::{Tls, TlsError, TlsPem};
 
 /// Files are polled, since Kubernetes and most tools replace a certificate without a signal.
 const POLL: Duration = Duration::from_secs(1);

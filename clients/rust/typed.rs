@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use crate::codec::Codec;
-use crate::{Bucket, Conflict, Context, Error, RequestError, Written};
+use crate::{Bucket, Conflict, Context, Error, RequestError, Sibling, Written};
 
 /// The most rounds of one update. Each round merges up to a whole reply of siblings.
 const ROUNDS_MAX: usize = 32;
@@ -92,46 +92,60 @@ impl<C: Codec> Typed<C> {
                 values.pop()
             }
         };
-        for _ in 1..ROUNDS_MAX {
-            let error = match self.round(key, &mut merge, &mut change).await {
-                Err(error) if !error.outcome_is_unknown() => error,
+        let (mut refused, mut rounds) = (None, 1..ROUNDS_MAX);
+        loop {
+            let error = match self
+                .round(key, refused.take(), &mut merge, &mut change)
+                .await
+            {
+                Err(error) if !error.outcome_is_unknown() && rounds.next().is_some() => error,
                 outcome => return outcome,
             };
             match error.refusal() {
-                Some(
-                    RequestError::TooManySiblings {
-                        values, context, ..
-                    }
-                    | RequestError::RecordTooLarge {
-                        values, context, ..
-                    },
-                ) => {
-                    let siblings =
-                        self.decode(values.iter().map(|sibling| sibling.value.clone()))?;
-                    let Some(merged) = merge(siblings) else {
-                        return Err(error);
-                    };
-                    self.put(key, &merged, Context::from_bytes(context.clone()))
-                        .await?;
+                // The coordinator may have siblings that a read would miss.
+                Some(RequestError::TooManySiblings {
+                    values, context, ..
+                }) => refused = Some(self.siblings(values, context)?),
+                Some(RequestError::RecordTooLarge {
+                    values, context, ..
+                }) => {
+                    let TypedObject { values, context } = self.siblings(values, context)?;
+                    self.put(key, &merge(values).ok_or(error)?, context).await?;
                 }
                 // Another client has just created the key, in a bucket that refuses conflicts.
                 Some(RequestError::ContextRequired) => {}
                 _ => return Err(error),
             }
         }
-        self.round(key, &mut merge, &mut change).await
     }
 
+    /// Changes the siblings of a refusal, or else the values that a read returns.
     async fn round(
         &self,
         key: &[u8],
+        refused: Option<TypedObject<C::Value>>,
         merge: &mut impl FnMut(Vec<C::Value>) -> Option<C::Value>,
         change: &mut impl FnMut(Option<C::Value>) -> C::Value,
     ) -> Result<Updated<C::Value>, Error> {
-        let TypedObject { values, context } = self.get(key).await?;
+        let TypedObject { values, context } = match refused {
+            Some(object) => object,
+            None => self.get(key).await?,
+        };
         let value = change(merge(values));
         let Written { context, .. } = self.put(key, &value, context).await?;
         Ok(Updated { value, context })
+    }
+
+    fn siblings(
+        &self,
+        siblings: &[Sibling],
+        context: &Bytes,
+    ) -> Result<TypedObject<C::Value>, Error> {
+        let values = self.decode(siblings.iter().map(|sibling| sibling.value.clone()))?;
+        Ok(TypedObject {
+            values,
+            context: Context::from_bytes(context.clone()),
+        })
     }
 
     fn decode(&self, values: impl Iterator<Item = Bytes>) -> Result<Vec<C::Value>, Error> {

@@ -25,7 +25,7 @@ struct Family {
 pub enum Value {
     Whole(u64),
     Real(f64),
-    /// The sum, and each bound with the count since the previous bound. The last bound is `f64::MAX`.
+    /// The sum, and each bound with the count since the previous bound. The last bound is `f64::MAX`, and counts the rest.
     Histogram(f64, Vec<(f64, u64)>),
 }
 
@@ -104,7 +104,9 @@ impl Collector for Page {
                     (_, Value::Real(value)) => sample.encode_gauge(value),
                     (_, Value::Histogram(sum, buckets)) => {
                         let count = buckets.iter().map(|(_, count)| count).sum();
-                        sample.encode_histogram::<NoLabelSet>(*sum, count, buckets, None)
+                        // The encoder adds the bucket +Inf itself.
+                        let bounded = &buckets[..buckets.len().saturating_sub(1)];
+                        sample.encode_histogram::<NoLabelSet>(*sum, count, bounded, None)
                     }
                 }?;
             }

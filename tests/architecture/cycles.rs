@@ -17,13 +17,14 @@ const CYCLE_MAX: usize = 4;
 const ARROWS_MAX: usize = 45;
 
 /// The packages, by the folder of their `lib.rs`.
-const PACKAGES: [&str; 7] = [
+const PACKAGES: [&str; 8] = [
     "wire",
     "src",
     "actors",
     "storage",
     "clients/rust",
     "cli",
+    "http",
     "simulation",
 ];
 

@@ -11,7 +11,7 @@ use crate::secure::eventually;
 const KEY: &str = "/v1/buckets/default/keys/a/%FF%00";
 
 #[tokio::test]
-async fn values_siblings_retries_and_errors() {
+async fn values_siblings_and_retries() {
     let cluster = Cluster::start().await;
     let address = address_of(&cluster.endpoint(1));
     let http = async |line: &str, headers: &[&str], body: &str| {
@@ -90,7 +90,16 @@ async fn values_siblings_retries_and_errors() {
     )
     .await;
     assert_eq!(http(&get, &[], "").await.status, 404);
+}
 
+#[tokio::test]
+async fn errors_are_problem_documents_and_the_last_writer_wins() {
+    let cluster = Cluster::start().await;
+    let address = address_of(&cluster.endpoint(1));
+    let http = async |line: &str, headers: &[&str], body: &str| {
+        send(&TcpConnect, &address, line, headers, body.as_bytes()).await
+    };
+    let [get, put] = ["GET", "PUT"].map(|method| format!("{method} {KEY}"));
     for (line, header, problem) in [
         (&*format!("{get}?r=4"), "Accept: */*", "400 BadQuorum"),
         (&format!("{get}?quorum=1"), "Accept: */*", "400 BadRequest"),

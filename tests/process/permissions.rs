@@ -242,10 +242,9 @@ async fn check_routes(secure: &Secure) {
 }
 
 #[tokio::test]
-async fn a_revocation_reaches_an_open_connection_and_users_work_without_a_majority() {
-    let mut secure = Secure::start().await;
+async fn a_revocation_reaches_an_open_connection_and_no_secret_reaches_a_log() {
+    let secure = Secure::start().await;
     secure.add("shop", Some((Role::Write, "default"))).await;
-    secure.add("stays", Some((Role::Write, "*"))).await;
     let shop = secure
         .builder(2)
         .login("shop", PASSWORD)
@@ -291,6 +290,13 @@ async fn a_revocation_reaches_an_open_connection_and_users_work_without_a_majori
         .unwrap_err();
     assert_eq!(old.kind(), ErrorKind::NotAllowed, "{old}");
 
+    check_secrets(&secure);
+}
+
+#[tokio::test]
+async fn a_lone_node_knows_its_users_and_is_ready() {
+    let mut secure = Secure::start().await;
+    secure.add("stays", Some((Role::Write, "*"))).await;
     secure.cluster.kill_all().await;
     secure.cluster.start_node(3);
     let alone = eventually(async || {
@@ -329,7 +335,9 @@ async fn a_revocation_reaches_an_open_connection_and_users_work_without_a_majori
         (health.status, health.json()["verdict"].as_str()),
         (503, Some("unavailable"))
     );
+}
 
+fn check_secrets(secure: &Secure) {
     let logs: String = (1..=3).map(|node| secure.cluster.logged(node)).collect();
     assert!(
         logs.contains("user=admin") && logs.contains("Revoke") && logs.contains("login failed"),

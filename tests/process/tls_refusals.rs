@@ -49,7 +49,7 @@ fn node(node: u64) -> PeerKind {
 }
 
 #[tokio::test]
-async fn wrong_certificates_and_stalled_handshakes_are_refused() {
+async fn plaintext_and_stalled_handshakes_are_refused() {
     let secure = Secure::start().await;
     let (endpoint, bridge) = (secure.cluster.endpoint(1), secure.cluster.bridge(1));
     let mut stalled = Raw::open(&secure.tls, &endpoint).await;
@@ -85,6 +85,15 @@ async fn wrong_certificates_and_stalled_handshakes_are_refused() {
         .build()
         .await;
     assert!(matches!(leaked, Err(Error::LoginWithoutTls)));
+    assert!(
+        matches!(stalled.reply().await, Err(RequestError::BadFrame { cause }) if cause.contains("no handshake"))
+    );
+}
+
+#[tokio::test]
+async fn wrong_certificates_are_refused() {
+    let secure = Secure::start().await;
+    let bridge = secure.cluster.bridge(1);
 
     run(&[
         "cert",
@@ -128,9 +137,6 @@ async fn wrong_certificates_and_stalled_handshakes_are_refused() {
             "not authenticated: a link from node-2 needs the certificate of node-2"
         );
     }
-    assert!(
-        matches!(stalled.reply().await, Err(RequestError::BadFrame { cause }) if cause.contains("no handshake"))
-    );
 }
 
 #[tokio::test]

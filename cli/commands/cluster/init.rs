@@ -12,7 +12,6 @@ use crate::certificates::{self, Authority, DAYS};
 use crate::configuration::Sources;
 use crate::endpoint::{BadEndpoint, Endpoint};
 use crate::failure::Failure;
-use crate::files;
 use crate::node::members_as_toml;
 use crate::output::{self, Format};
 use crate::usage_error::UsageError;
@@ -143,7 +142,7 @@ impl Init {
 
     fn write_secrets(&self, founders: &[Founder], secret: &str) -> Result<(), Failure> {
         let admin = self.dir.join(Users::FIRST);
-        files::refuse_existing(&admin.join("client.key"))?;
+        certificates::refuse_existing(&admin.join("client.key"))?;
         let authority = Authority::create(&self.dir.join("ca"))?;
         authority.sign_client(Users::FIRST, DAYS, &admin)?;
         for Founder { member, path, .. } in founders {
@@ -189,7 +188,7 @@ impl Init {
 
 impl Founder {
     fn check(&self, secret: &str) -> Result<Config, Failure> {
-        files::refuse_existing(&self.path)?;
+        certificates::refuse_existing(&self.path)?;
         let mut sources = Sources::default();
         sources.text(&self.path, &self.text)?;
         // The file of the secret does not exist yet.

@@ -23,7 +23,7 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use self::configs::Configs;
 use self::subject::Subject;
-use crate::runtime::{Snapshot, Stream};
+use super::{Snapshot, Stream};
 
 pub use configs::TlsPem;
 pub use error::TlsError;

@@ -2,9 +2,7 @@
 
 mod authenticator;
 mod caller;
-mod passwords;
 mod throttle;
 
 pub use authenticator::{AuthStats, Authenticator};
 pub use caller::Caller;
-pub use passwords::Passwords;

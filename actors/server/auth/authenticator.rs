@@ -12,10 +12,10 @@ use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
 use siphasher::sip128::SipHasher;
 
+use super::Caller;
 use super::throttle::Throttle;
-use super::{Caller, Passwords};
-use crate::runtime::{EntropySource, Locked, SharedStats, Snapshot};
-use crate::tls::Security;
+use crate::runtime::tls::Security;
+use crate::runtime::{EntropySource, Locked, Passwords, SharedStats, Snapshot};
 
 /// The delay of the reply to a wrong password.
 const PENALTY: Duration = Duration::from_secs(1);
