@@ -5,10 +5,14 @@ use serde_json::json;
 
 use crate::cluster::Cluster;
 use crate::command::run;
-use crate::http::{address_of, send};
+use crate::http::{Reply, address_of, send};
 use crate::secure::eventually;
 
 const KEY: &str = "/v1/buckets/default/keys/a/%FF%00";
+
+fn context_of(reply: &Reply) -> String {
+    format!("Cartwheel-Context: {}", reply.header("cartwheel-context"))
+}
 
 #[tokio::test]
 async fn values_siblings_and_retries() {
@@ -62,15 +66,7 @@ async fn values_siblings_and_retries() {
         (two.status, two.json()["values"].as_array().unwrap().len()),
         (300, 2)
     );
-    let merged = http(
-        &put,
-        &[&format!(
-            "Cartwheel-Context: {}",
-            two.header("cartwheel-context")
-        )],
-        "both",
-    )
-    .await;
+    let merged = http(&put, &[&context_of(&two)], "both").await;
     assert_eq!(http(&get, &[], "").await.body, b"both");
     assert_eq!(
         http("GET /v1/buckets/default/keys", &[], "").await.json()["keys"],
@@ -80,15 +76,7 @@ async fn values_siblings_and_retries() {
         http(&delete, &[], "").await.problem(),
         "428 ContextRequired"
     );
-    http(
-        &delete,
-        &[&format!(
-            "Cartwheel-Context: {}",
-            merged.header("cartwheel-context")
-        )],
-        "",
-    )
-    .await;
+    http(&delete, &[&context_of(&merged)], "").await;
     assert_eq!(http(&get, &[], "").await.status, 404);
 }
 
