@@ -101,7 +101,8 @@ async fn a_full_disk_stops_puts_alone_and_its_node_recovers_by_itself() {
     until(async || files.put("new", "eggs").w(3).await.is_ok()).await;
 
     fill_by_puts(&files).await;
-    assert_eq!(cluster.logged(2).matches("the node restarts").count(), 1);
+    let log = cluster.logged(2);
+    assert_eq!(log.matches("the node restarts").count(), 1, "{log}");
 }
 
 async fn fill_by_puts(files: &Bucket) {
