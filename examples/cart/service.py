@@ -63,7 +63,10 @@ class Handler(BaseHTTPRequestHandler):
         length = int(self.headers.get("Content-Length", 0))
         if not 0 < length <= ITEM_BYTES_MAX:
             raise ValueError(f"the body must name an item in 1 to {ITEM_BYTES_MAX} bytes")
-        return self.rfile.read(length).decode()
+        body = self.rfile.read(length)
+        if len(body) < length:
+            raise ValueError("the body is incomplete")
+        return body.decode()
 
     def _reply(self, status: HTTPStatus, body: object) -> None:
         data = json.dumps(body).encode() + b"\n"

@@ -86,3 +86,5 @@ def test_the_host_name_is_verified(
 def test_a_password_is_never_sent_without_tls() -> None:
     with pytest.raises(ValueError, match="needs `tls`"):
         cw.Client("localhost:7400", user="shop", password=PASSWORD)
+    with pytest.raises(TypeError, match="`tls` must be"):
+        cw.AsyncClient("localhost:7400", tls=False, user="shop", password=PASSWORD)  # type: ignore[arg-type]

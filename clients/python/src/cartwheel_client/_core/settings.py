@@ -27,8 +27,14 @@ class Settings:
             address(endpoint)
         if (self.user is None) != (self.password is None):
             raise ValueError("`user` and `password` must be given together")
+        # asyncio takes `False` for plain TCP.
+        if not isinstance(self.tls, ssl.SSLContext | None):
+            raise TypeError("`tls` must be a `Tls`, an `SSLContext` or None")
         if self.password is not None and self.tls is None:
             raise ValueError("a password needs `tls`: it would be sent unencrypted")
+        self._check_limits()
+
+    def _check_limits(self) -> None:
         if min(self.timeout, self.attempt_timeout, self.connect_timeout) <= 0 or self.retries < 0:
             raise ValueError("timeouts must be positive, and `retries` must not be negative")
         if self.zone is not None and not self.follow_layout:

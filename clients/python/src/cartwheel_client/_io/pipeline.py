@@ -1,6 +1,7 @@
 """An asyncio connection, with many requests in flight and replies in any order."""
 
 import asyncio
+import contextlib
 import os
 import time
 from collections import deque
@@ -81,8 +82,10 @@ class Pipeline(asyncio.Protocol, ForkAware):
     def after_fork(self) -> None:
         # Closing the transport would unregister it from the selector that the parent shares.
         if self._descriptor is not None:
-            with open(os.devnull, "rb") as nothing:
-                os.dup2(nothing.fileno(), self._descriptor, inheritable=False)
+            # The socket may be closed already, and its number may belong to another file.
+            with contextlib.suppress(OSError), open(os.devnull, "rb") as nothing:
+                if os.path.samestat(os.fstat(self._descriptor), self._identity):
+                    os.dup2(nothing.fileno(), self._descriptor, inheritable=False)
             self._descriptor = None
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -91,6 +94,7 @@ class Pipeline(asyncio.Protocol, ForkAware):
         if self.ended is not None or sock is None:
             self._transport.abort()
             return
+        self._identity: os.stat_result = os.fstat(sock.fileno())
         self._descriptor = sock.fileno()
         sockets.configure(sock)
         self._transport.write(handshake.hello(self._settings))
