@@ -95,7 +95,7 @@ pub fn new_password(user: &str) -> Result<Password, UsageError> {
 }
 
 fn prompt(text: &str) -> Option<Password> {
-    // A script must fail, and not wait at a prompt that nobody sees.
+    // Without a terminal, fail instead of prompting: a script would hang.
     io::stderr()
         .is_terminal()
         .then(|| rpassword::prompt_password(text).ok().map(Password))?
