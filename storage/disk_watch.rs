@@ -21,6 +21,23 @@ const BALLAST: &str = "cartwheel.ballast";
 /// The bytes that opening a store writes besides the tables recovered from its logs: options, manifest, a new log.
 const OPENING_BYTES: u64 = 2 << 20;
 
+/// The most that a flush and a compaction write together before they free any space.
+const WORK_BYTES_MAX: u64 = 1700 << 20;
+
+/// The sizes of a store's files.
+#[derive(Clone, Copy, Default)]
+struct Sizes {
+    tables: u64,
+    logs: u64,
+}
+
+impl Sizes {
+    /// The space that background work may still take: a flush copies the logs, and a compaction then copies all tables.
+    fn work_bytes(self) -> u64 {
+        (self.tables + 2 * self.logs).min(WORK_BYTES_MAX)
+    }
+}
+
 pub(crate) struct DiskWatch {
     path: PathBuf,
     /// The free bytes below which puts are refused; zero selects the default.
@@ -36,11 +53,11 @@ impl DiskWatch {
             reserve_bytes,
             usage: Mutex::default(),
         };
-        watch.sample(0)?;
+        watch.sample(Sizes::default())?;
         if watch.is_full() && fs::remove_file(path.join(BALLAST)).is_ok() {
             tracing::warn!("the disk is full: removed {BALLAST} to open the store");
         }
-        watch.sample(watch.size_of(&["sst", "log"])?)?;
+        watch.sample(watch.sizes()?)?;
         Ok(watch)
     }
 
@@ -54,17 +71,22 @@ impl DiskWatch {
 
     /// Samples the disk usage until the sender of `closed` is dropped.
     pub(crate) fn run(&self, closed: &Receiver<()>) {
-        let mut logged = DiskPressure::Normal;
+        let (mut logged, mut sizes) = (DiskPressure::Normal, self.sizes().unwrap_or_default());
         for sample in (1..=SAMPLES_PER_LISTING).cycle() {
             if closed.recv_timeout(SAMPLE_EVERY) != Err(RecvTimeoutError::Timeout) {
                 return;
             }
             let lists = sample == SAMPLES_PER_LISTING;
-            let sampled = if lists {
-                self.list()
-            } else {
-                self.sample(self.usage().data_bytes)
-            };
+            // A small store has few files, and its work bytes change quickly.
+            let is_near = self.usage().transfer_capacity() < WORK_BYTES_MAX
+                && sizes.work_bytes() < WORK_BYTES_MAX;
+            if lists || is_near {
+                sizes = self.sizes().unwrap_or(sizes);
+            }
+            let mut sampled = self.sample(sizes);
+            if lists {
+                sampled = sampled.and_then(|()| self.grow_ballast(sizes));
+            }
             if let (Err(error), true) = (sampled, lists) {
                 tracing::warn!(%error, "could not measure the disk, or grow its ballast");
             }
@@ -83,7 +105,7 @@ impl DiskWatch {
         }
     }
 
-    fn sample(&self, data_bytes: u64) -> io::Result<()> {
+    fn sample(&self, sizes: Sizes) -> io::Result<()> {
         let system = statvfs(&self.path)?;
         // The integer types of the file system's block counts differ between platforms.
         let bytes = |blocks: u128| {
@@ -95,22 +117,25 @@ impl DiskWatch {
         };
         let free_bytes = bytes(system.blocks_available().into());
         let usage = DiskUsage {
-            data_bytes,
-            free_bytes,
+            data_bytes: sizes.tables + sizes.logs,
+            free_bytes: free_bytes.saturating_sub(sizes.work_bytes()),
             reserve_bytes,
         };
         *self.usage.lock().unwrap_or_else(PoisonError::into_inner) = usage;
         Ok(())
     }
 
-    /// Samples the disk usage and the store's file sizes, and grows the ballast file to the size that opening the store
-    /// would write. The ballast never shrinks, because freeing blocks delays syncs (decision 63).
-    fn list(&self) -> io::Result<()> {
-        self.sample(self.size_of(&["sst", "log"])?)?;
-        let (size, needed) = (
-            self.size_of(&["ballast"])?,
-            self.size_of(&["log"])? + OPENING_BYTES,
-        );
+    fn sizes(&self) -> io::Result<Sizes> {
+        Ok(Sizes {
+            tables: self.size_of(&["sst", "blob"])?,
+            logs: self.size_of(&["log"])?,
+        })
+    }
+
+    /// Grows the ballast file to the size that opening the store would write. The ballast never shrinks, because freeing
+    /// blocks delays syncs (decision 63).
+    fn grow_ballast(&self, sizes: Sizes) -> io::Result<()> {
+        let (size, needed) = (self.size_of(&["ballast"])?, sizes.logs + OPENING_BYTES);
         let growth = needed.next_multiple_of(OPENING_BYTES).saturating_sub(size);
         if (1..self.usage().transfer_capacity()).contains(&growth) {
             let file = File::options()

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::failpoints::{self, PlantedBug};
 
-/// The largest default reserve: RocksDB's largest compaction writes 1.6 GB before freeing any space.
+/// The largest default reserve: room for days of deletes, and for the writes in flight.
 const RESERVE_BYTES_MAX: u64 = 2 << 30;
 
 /// The default reserve of a small file system is its size divided by this.
@@ -25,7 +25,7 @@ const RESERVE_SHARE: u64 = 10;
 pub struct DiskUsage {
     /// The bytes of tables and logs.
     pub data_bytes: u64,
-    /// The free bytes available to the operating system user that runs the node.
+    /// The free bytes of the file system, less the space that the store's next flush and compaction may take.
     pub free_bytes: u64,
     /// Puts are refused below this many free bytes (`storage.reserve_bytes`).
     pub reserve_bytes: u64,
