@@ -1,12 +1,12 @@
 //! The database: column families, reads, and the log that the commit thread writes.
 
-use std::io;
 use std::path::Path;
 use std::sync::Arc;
+use std::{io, iter, mem};
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use cartwheel::store::{
-    Batch, BatchEntry, Family, Peek, Range, RangeRead, StoreError, StoreOperation,
+    Batch, BatchEntry, Bulk, Family, Peek, Range, RangeRead, StoreError, StoreOperation, StoredKey,
 };
 use itertools::{Either, Itertools};
 use rocksdb::properties::{
@@ -19,16 +19,20 @@ use rocksdb::{
 };
 
 use crate::directory::Lock;
+use crate::ingestion::StagedFile;
 use crate::journal::Journal;
 use crate::packs::{self, PACKED, pack_of};
 use crate::synced_mark::{BEYOND_ALL, SyncedMark};
-use crate::{OpenError, commit_number, log_check, tuning};
+use crate::{OpenError, commit_number, dropped, log_check, tuning};
 
 /// The most bytes that RocksDB adds to a change in a batch, the batch's header included.
 const ENTRY_OVERHEAD: usize = 24;
 
+/// The size of a buffer that the entries of a range read share.
+const ARENA_LEN: usize = 16 * 1024;
+
 pub(crate) struct Engine {
-    db: DB,
+    pub(crate) db: DB,
     from_memory: ReadOptions,
     from_disk: ReadOptions,
     uncached: ReadOptions,
@@ -177,11 +181,22 @@ impl Engine {
         let handle = self.handle(family, StoreOperation::Read)?;
         // RocksDB fails on inverted bounds; the store's contract treats them as an empty range.
         let until = until.max(from);
-        let mode = IteratorMode::From(from, Direction::Forward);
-        let entries = self.db.iterator_cf_opt(handle, tuning::range(until), mode);
-        Ok(entries.map(|entry| match entry {
-            Ok((key, value)) => Ok((Bytes::from(key), Bytes::from(value))),
-            Err(error) => Err(failed(StoreOperation::Read, error)),
+        let mut entries = self.db.raw_iterator_cf_opt(handle, tuning::range(until));
+        entries.seek(from);
+        let (mut arena, mut is_first, mut has_ended) = (BytesMut::new(), true, false);
+        Ok(iter::from_fn(move || {
+            if !mem::take(&mut is_first) && !has_ended {
+                entries.next();
+            }
+            if let Some((key, value)) = entries.item() {
+                return Some(Ok((
+                    copied_into(&mut arena, key),
+                    copied_into(&mut arena, value),
+                )));
+            }
+            let error = entries.status().err().filter(|_| !has_ended);
+            has_ended = true;
+            error.map(|error| Err(failed(StoreOperation::Read, error)))
         }))
     }
 
@@ -195,53 +210,6 @@ impl Engine {
             .into_iter()
             .filter_map(|family| self.db.cf_handle(&family.name()));
         handles.filter_map(move |handle| self.db.property_int_value_cf(handle, name).ok()?)
-    }
-
-    /// Counts the entries from RocksDB's statistics, without reading a table.
-    pub(crate) fn count_entries(&self) -> Result<Entries, StoreError> {
-        let unread = |error| failed(StoreOperation::Read, error);
-        let handle = self.handle(Family::Objects, StoreOperation::Read)?;
-        let in_memory = |name| {
-            self.db
-                .property_int_value_cf(handle, name)
-                .map(Option::unwrap_or_default)
-                .map_err(unread)
-        };
-        let mut entries = Entries {
-            all: in_memory(NUM_ENTRIES_ACTIVE_MEM_TABLE)? + in_memory(NUM_ENTRIES_IMM_MEM_TABLES)?,
-            removals: in_memory(NUM_DELETES_ACTIVE_MEM_TABLE)?
-                + in_memory(NUM_DELETES_IMM_MEM_TABLES)?,
-        };
-        let tables = self.db.live_files().map_err(unread)?.into_iter();
-        for table in tables.filter(|table| table.column_family_name == Family::Objects.name()) {
-            entries.all += table.num_entries;
-            entries.removals += table.num_deletions;
-        }
-        Ok(entries)
-    }
-
-    /// Flushes and compacts the node's column families, which also frees the log. Writes continue meanwhile. Returns
-    /// false if RocksDB reports an error; a concurrent close does not count as an error.
-    pub(crate) fn compact(&self) -> bool {
-        let (options, unbounded) = (tuning::compaction(), None::<&[u8]>);
-        let handles = Family::OURS.map(|family| self.db.cf_handle(&family.name()));
-        for handle in handles.into_iter().flatten() {
-            self.db
-                .compact_range_cf_opt(handle, unbounded, unbounded, &options);
-        }
-        self.db.property_int_value(BACKGROUND_ERRORS) == Ok(Some(0))
-    }
-
-    /// Requests a flush of the records, unless a compaction runs.
-    pub(crate) fn flush_if_idle(&self) -> Result<(), StoreError> {
-        if self.db.property_int_value(NUM_RUNNING_COMPACTIONS) != Ok(Some(0)) {
-            return Ok(());
-        }
-        let mut options = FlushOptions::default();
-        options.set_wait(false);
-        let handle = self.handle(Family::Objects, StoreOperation::Write)?;
-        let requested = self.db.flush_cf_opt(handle, &options);
-        requested.map_err(|error| failed(StoreOperation::Write, error))
     }
 
     /// Stops RocksDB's own threads, so that the process can exit while the database is open.
@@ -259,7 +227,7 @@ impl Engine {
         Ok(self.db.get_pinned_cf_opt(handle, key, options))
     }
 
-    fn handle(
+    pub(crate) fn handle(
         &self,
         family: Family,
         operation: StoreOperation,
@@ -273,6 +241,8 @@ impl Engine {
 
 impl Journal for Arc<Engine> {
     fn write<'a>(&self, batches: impl Iterator<Item = &'a Batch>) -> Result<(), StoreError> {
+        let mut bulks = Vec::new();
+        let batches = batches.inspect(|batch| bulks.extend(&batch.bulk));
         let mut entries: Vec<&BatchEntry> = batches.flat_map(Batch::entries).collect();
         // Sort by key, so that each insert finds the previous insert's search path in the CPU cache. The sort is
         // stable, so the last change of a key still wins.
@@ -281,6 +251,9 @@ impl Journal for Arc<Engine> {
         let numbers =
             commit_number::FAMILIES.len() * (commit_number::KEY.len() + 2 * ENTRY_OVERHEAD);
         let mut joined = WriteBatch::with_capacity_bytes(bytes.sum::<usize>() + numbers);
+        for bulk in &bulks {
+            self.add_bulk(&mut joined, bulk)?;
+        }
         for entries in entries.chunk_by(|one, next| one.family == next.family) {
             let handle = self.handle(entries[0].family, StoreOperation::Write)?;
             match entries[0].family {
@@ -288,7 +261,7 @@ impl Journal for Arc<Engine> {
                 _ => add_each(&mut joined, handle, entries),
             }
         }
-        if !entries.is_empty() {
+        if !entries.is_empty() || !bulks.is_empty() {
             let number = self.db.latest_sequence_number().to_be_bytes();
             for family in commit_number::FAMILIES {
                 let handle = self.handle(family, StoreOperation::Write)?;
@@ -296,10 +269,48 @@ impl Journal for Arc<Engine> {
             }
         }
         let written = self.db.write_opt(joined, &self.unsynced);
-        written.map_err(|error| failed(StoreOperation::Write, error))
+        written.map_err(|error| failed(StoreOperation::Write, error))?;
+        for bulk in bulks {
+            if let Bulk::Drop(slice) = bulk {
+                dropped::note(self.path(), *slice);
+            } else if let Some(file) = StagedFile::of(bulk) {
+                self.sync()?;
+                file.leaves_are_synced();
+            }
+        }
+        Ok(())
     }
 
     fn sync(&self) -> Result<(), StoreError> {
+        self.sync_log()
+    }
+}
+
+impl Engine {
+    /// Ingests the file of a bulk change, or else adds the change to a write batch.
+    fn add_bulk(&self, batch: &mut WriteBatch, bulk: &Bulk) -> Result<(), StoreError> {
+        let handle = self.handle(Family::Objects, StoreOperation::Write)?;
+        if let Some(file) = StagedFile::of(bulk) {
+            // An ingestion may raise the sequence number, which would hide the loss of earlier writes from the synced mark.
+            self.sync_log()?;
+            if file.ingest(&self.db, handle) {
+                return Ok(());
+            }
+        }
+        match bulk {
+            Bulk::Ingest(table) => table
+                .records
+                .iter()
+                .for_each(|(key, record)| batch.put_cf(handle, key.as_bytes(), record)),
+            Bulk::Drop(slice) => {
+                let (from, until) = StoredKey::range_of(*slice);
+                batch.delete_range_cf(handle, from, until);
+            }
+        }
+        Ok(())
+    }
+
+    fn sync_log(&self) -> Result<(), StoreError> {
         let written = self.db.latest_sequence_number();
         let synced = self.db.flush_wal(true);
         synced.map_err(|error| failed(StoreOperation::Sync, error))?;
@@ -396,11 +407,20 @@ fn unmarked(error: io::Error) -> StoreError {
     StoreError { operation, cause }
 }
 
+/// Copies bytes into a shared buffer: an allocation for each key and value would cost more than reading them.
+fn copied_into(arena: &mut BytesMut, bytes: &[u8]) -> Bytes {
+    if arena.capacity() < bytes.len() {
+        *arena = BytesMut::with_capacity(bytes.len().max(ARENA_LEN));
+    }
+    arena.extend_from_slice(bytes);
+    arena.split().freeze()
+}
+
 fn copied(value: &DBPinnableSlice<'_>) -> Bytes {
     Bytes::copy_from_slice(value)
 }
 
-fn failed(operation: StoreOperation, error: rocksdb::Error) -> StoreError {
+pub(crate) fn failed(operation: StoreOperation, error: rocksdb::Error) -> StoreError {
     let operation = match (operation, error.kind()) {
         (StoreOperation::Read, ErrorKind::Corruption) => StoreOperation::Verify,
         (operation, _) => operation,

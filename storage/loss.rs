@@ -5,14 +5,16 @@
 //! tell other owners that the records were deleted.
 
 use std::sync::Arc;
+use std::{fs, io};
 
 use cartwheel::gc::ClockKey;
 use cartwheel::key::PartitionId;
 use cartwheel::merkle::Recount;
-use cartwheel::store::{Family, StoreError};
+use cartwheel::store::{Batch, Family, StoreError, StoreOperation};
 use cartwheel::transfer::StoreState;
 
 use crate::engine::Engine;
+use crate::ingestion::{MARKER, named};
 use crate::journal::Journal;
 
 /// Recomputes the Merkle leaves, removes the slice clocks, and marks the store as rebuilding. This reads all records.
@@ -39,4 +41,40 @@ fn recounted(engine: &Engine, partitions: u32) -> Result<Recount, StoreError> {
         recount.add(PartitionId(partition), records)?;
     }
     Ok(recount)
+}
+
+/// Recounts the leaves of the partitions whose ingestion a crash has interrupted.
+pub(crate) fn recover_ingestions(engine: &Arc<Engine>, partitions: u32) -> Result<(), StoreError> {
+    let failed = |error: io::Error| StoreError {
+        operation: StoreOperation::Open,
+        cause: error.to_string(),
+    };
+    for (marker, rest) in named(engine.path(), MARKER).map_err(failed)? {
+        if let Some(partition) = rest
+            .split('-')
+            .next()
+            .and_then(|number| number.parse().ok())
+        {
+            let batch = recounted_partition(engine, partitions, PartitionId(partition))?;
+            engine.write([&batch].into_iter())?;
+            engine.sync()?;
+        }
+        fs::remove_file(marker).map_err(failed)?;
+    }
+    Ok(())
+}
+
+fn recounted_partition(
+    engine: &Engine,
+    partitions: u32,
+    partition: PartitionId,
+) -> Result<Batch, StoreError> {
+    let [high, low] = partition.0.to_be_bytes();
+    let (from, until) = ([high, low], [high, low, u8::MAX]);
+    let mut recount = Recount::new(
+        partitions.trailing_zeros() as u8,
+        engine.entries(Family::Trees, &from, &until)?,
+    )?;
+    recount.add(partition, engine.entries(Family::Objects, &from, &until)?)?;
+    Ok(recount.into_batch())
 }

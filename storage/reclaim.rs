@@ -8,6 +8,9 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
 use std::time::Duration;
 use std::{fs, io, thread};
 
+use rocksdb::properties::LIVE_SST_FILES_SIZE;
+
+use crate::dropped;
 use crate::engine::{Engine, Entries};
 
 /// The interval between samples of the removal count. Tombstone GC, while it has work, purges more often than this.
@@ -27,10 +30,13 @@ const MARK: &str = "cartwheel.compacting";
 const BACKOFF: Duration = Duration::from_secs(24 * 3600);
 
 /// Compacts the store after each wave of removals, until the sender of `closed` is dropped.
-pub(crate) fn run(engine: &Engine, closed: &Receiver<()>) {
+pub(crate) fn run(engine: &Engine, partitions: u32, closed: &Receiver<()>) {
+    let mut slices = 0;
     let (mut waves, mark) = (Waves::default(), engine.path().join(MARK));
     while closed.recv_timeout(COUNT_EVERY) == Err(RecvTimeoutError::Timeout) {
-        if let Err(error) = reclaim(engine, &mut waves, &mark) {
+        let reclaimed = reclaim(engine, &mut waves, &mark)
+            .and_then(|()| reclaim_dropped(engine, partitions, &mut slices, &mark));
+        if let Err(error) = reclaimed {
             tracing::warn!(%error, "could not reclaim the disk space of removed records");
         }
     }
@@ -38,14 +44,38 @@ pub(crate) fn run(engine: &Engine, closed: &Receiver<()>) {
 
 fn reclaim(engine: &Engine, waves: &mut Waves, mark: &Path) -> io::Result<()> {
     match waves.has_ended(engine.count_entries().map_err(io::Error::other)?) {
-        true => attempt(mark, || compact(engine)),
+        true => attempt(mark, || flushing(engine, || engine.compact())),
         false => Ok(()),
     }
 }
 
-/// Compacts the store. The compaction waits for a flush, which RocksDB may drop if another flush begins at the same
+/// Compacts the ranges of dropped slices, once their number is the same as at the last call.
+fn reclaim_dropped(
+    engine: &Engine,
+    partitions: u32,
+    seen: &mut usize,
+    mark: &Path,
+) -> io::Result<()> {
+    let slices = dropped::list(engine.path())?;
+    if std::mem::replace(seen, slices.len()) != slices.len() || slices.is_empty() {
+        return Ok(());
+    }
+    let slice_bytes =
+        engine.property(LIVE_SST_FILES_SIZE).sum::<u64>() / u64::from(partitions.max(1));
+    let ranges = dropped::ranges(slices.keys().copied(), slice_bytes);
+    let compact = || {
+        ranges
+            .iter()
+            .all(|(from, until)| engine.compact_records(from, until))
+    };
+    attempt(mark, || {
+        flushing(engine, compact) && slices.values().all(|file| fs::remove_file(file).is_ok())
+    })
+}
+
+/// Runs a compaction. The compaction waits for a flush, which RocksDB may drop if another flush begins at the same
 /// moment, so the flush is requested repeatedly.
-fn compact(engine: &Engine) -> bool {
+fn flushing(engine: &Engine, compact: impl FnOnce() -> bool) -> bool {
     let (running, ended) = sync_channel::<()>(0);
     thread::scope(|scope| {
         scope.spawn(move || {
@@ -55,7 +85,7 @@ fn compact(engine: &Engine) -> bool {
             }
         });
         let _running = running;
-        engine.compact()
+        compact()
     })
 }
 

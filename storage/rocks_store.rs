@@ -1,7 +1,7 @@
 //! The store handle: opening, reads, submissions, closing.
 
 use std::path::PathBuf;
-use std::sync::mpsc::{SendError, SyncSender, sync_channel};
+use std::sync::mpsc::{SendError, SyncSender, TrySendError, sync_channel};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::thread::{self, JoinHandle};
 use std::{io, mem};
@@ -11,7 +11,7 @@ use cartwheel::fixed_settings::FixedSettings;
 use cartwheel::node::{ClusterId, NodeId, ShardId, StoreId};
 use cartwheel::store::{
     CommitStats, Committer, CompletionSink, DiskUsage, Family, Identity, Peek, Range, ReplicaStore,
-    Sinks, StoreError, StoreStats, Submission, Ticket,
+    Sinks, StoreError, StoreStats, Submission, Table, Ticket,
 };
 
 use crate::commit::{COMMIT_QUEUE_MAX, Command, Committing, Queued};
@@ -20,8 +20,9 @@ use crate::engine::Engine;
 use crate::health::Health;
 use crate::library::Library;
 use crate::readers::{LOADS_TOGETHER, Load, READ_QUEUE_MAX, READERS, Reader, Request, Wanted};
+use crate::staging::{self, STAGED_BYTES_MIN, STAGING_QUEUE_MAX};
 use crate::tuning::Resources;
-use crate::{OpenError, creation, directory, format, loss, reclaim};
+use crate::{OpenError, creation, directory, format, ingestion, loss, reclaim};
 
 /// The cause of failure after a thread has panicked.
 const THREAD_ENDED: &str = "a thread of the store has ended";
@@ -61,6 +62,7 @@ pub struct RocksStore {
     sinks: RwLock<Sinks>,
     commands: SyncSender<Command>,
     requests: SyncSender<Request>,
+    tables: SyncSender<staging::Request>,
     threads: Mutex<Vec<JoinHandle<()>>>,
     /// The threads that reclaim and sample disk space. Each ends when its sender is dropped.
     background: Mutex<Vec<(SyncSender<()>, JoinHandle<()>)>>,
@@ -81,7 +83,8 @@ impl RocksStore {
         let path = options.path;
         format::check(&path)?;
         let lock = directory::take(&path)?;
-        let disk = DiskWatch::open(&path, options.reserve_bytes);
+        let disk = ingestion::remove_staged(&path)
+            .and_then(|()| DiskWatch::open(&path, options.reserve_bytes));
         let disk = disk.map_err(|source| OpenError::Io {
             path: path.clone(),
             source,
@@ -97,14 +100,18 @@ impl RocksStore {
         let engine = Arc::new(engine);
         let identity = creation::identity(&engine, &path, wanted, &options.settings)?;
         format::record(&path)?;
-        if engine.has_lost() {
-            let noted = loss::note(&engine, options.settings.partitions);
-            noted.map_err(|source| OpenError::Failed {
-                path: path.clone(),
-                source,
-            })?;
-        }
-        Self::start(engine, identity, Arc::new(disk))
+        let partitions = options.settings.partitions;
+        let noted = if engine.has_lost() {
+            loss::note(&engine, partitions)
+        } else {
+            Ok(())
+        };
+        let recovered = noted.and_then(|()| loss::recover_ingestions(&engine, partitions));
+        recovered.map_err(|source| OpenError::Failed {
+            path: path.clone(),
+            source,
+        })?;
+        Self::start(engine, identity, partitions, Arc::new(disk))
             .map_err(|source| OpenError::Io { path, source })
     }
 
@@ -122,6 +129,7 @@ impl RocksStore {
         }
         // Ignore a send error: it means that the thread has already ended.
         let _ = self.commands.send(Command::Close);
+        let _ = self.tables.send(None);
         for _ in 0..READERS {
             let _ = self.requests.send(Request::Close);
         }
@@ -138,7 +146,12 @@ impl RocksStore {
         }
     }
 
-    fn start(engine: Arc<Engine>, identity: Identity, disk: Arc<DiskWatch>) -> io::Result<Self> {
+    fn start(
+        engine: Arc<Engine>,
+        identity: Identity,
+        partitions: u32,
+        disk: Arc<DiskWatch>,
+    ) -> io::Result<Self> {
         let health = Arc::<Health>::default();
         let (commands, taken) = sync_channel(COMMIT_QUEUE_MAX);
         let (requests, asked) = sync_channel(READ_QUEUE_MAX);
@@ -154,8 +167,10 @@ impl RocksStore {
             };
             threads.push(spawn("reader", || reader.run())?);
         }
+        let ((tables, wanted), own) = (sync_channel(STAGING_QUEUE_MAX), Arc::clone(&engine));
+        threads.push(spawn("staging", move || staging::run(&own, &wanted))?);
         let ((open, closed), own) = (sync_channel(0), Arc::clone(&engine));
-        let reclaiming = spawn("reclaim", move || reclaim::run(&own, &closed))?;
+        let reclaiming = spawn("reclaim", move || reclaim::run(&own, partitions, &closed))?;
         let ((watches, ended), watch) = (sync_channel(0), Arc::clone(&disk));
         let watching = spawn("disk-watch", move || watch.run(&ended))?;
         Ok(Self {
@@ -166,6 +181,7 @@ impl RocksStore {
             sinks: RwLock::default(),
             commands,
             requests,
+            tables,
             threads: Mutex::new(threads),
             commit_stats,
             identity,
@@ -228,6 +244,19 @@ impl ReplicaStore for RocksStore {
 
     fn load_range(&self, shard: ShardId, ticket: Ticket, range: Range) {
         self.read(self.sink(shard), Wanted::Range(ticket, range));
+    }
+
+    fn stage(&self, table: Table, staged: Box<dyn FnOnce(Table) + Send>) {
+        if table.bytes() < STAGED_BYTES_MIN {
+            return staged(table);
+        }
+        if let Err(TrySendError::Full(request) | TrySendError::Disconnected(request)) =
+            self.tables.try_send(Some((table, staged)))
+        {
+            request
+                .into_iter()
+                .for_each(|(table, staged)| staged(table));
+        }
     }
 
     fn stats(&self) -> StoreStats {

@@ -137,12 +137,27 @@ pub(crate) fn families(families: &[Family], resources: Resources) -> Vec<ColumnF
     families.iter().map(descriptor).collect()
 }
 
-fn family_options(memtable_bytes: usize, cache: &Cache) -> Options {
+fn table_format() -> BlockBasedOptions {
     let mut table = BlockBasedOptions::default();
-    table.set_block_cache(cache);
     table.set_bloom_filter(BLOOM_BITS_PER_KEY, false);
     table.set_data_block_index_type(DataBlockIndexType::BinaryAndHash);
     table.set_data_block_hash_ratio(BLOCK_HASH_RATIO);
+    table
+}
+
+/// The options of a table file to ingest: those of the last level, where the file belongs.
+pub(crate) fn table_file() -> Options {
+    let mut table = table_format();
+    table.disable_cache();
+    let mut options = Options::default();
+    options.set_block_based_table_factory(&table);
+    options.set_compression_type(DBCompressionType::Lz4);
+    options
+}
+
+fn family_options(memtable_bytes: usize, cache: &Cache) -> Options {
+    let mut table = table_format();
+    table.set_block_cache(cache);
     let mut options = Options::default();
     options.set_block_based_table_factory(&table);
     options.set_write_buffer_size(memtable_bytes);
@@ -214,5 +229,12 @@ pub(crate) fn uncached() -> ReadOptions {
 pub(crate) fn range(until: &[u8]) -> ReadOptions {
     let mut options = uncached();
     options.set_iterate_upper_bound(until);
+    options
+}
+
+/// Options for a range scan of the memtables alone.
+pub(crate) fn unflushed(until: &[u8]) -> ReadOptions {
+    let mut options = range(until);
+    options.set_read_tier(ReadTier::Memtable);
     options
 }

@@ -214,11 +214,15 @@ pub enum PlantedBug {
     AcknowledgeAnOutrankedPut = 101,
     /// An exchange continues after a layout change, and joins its clocks.
     OutliveTheLayout = 102,
+    /// A table is ingested although some of its keys have local records.
+    IngestOverNewerWrites = 103,
+    /// A former owner drops a slice whose records the owners' clocks don't cover.
+    DropBeforeTheProof = 104,
 }
 
 impl PlantedBug {
     /// Every bug with its name.
-    pub const ALL: [(&'static str, Self); 102] = [
+    pub const ALL: [(&'static str, Self); 104] = [
         ("acknowledge-before-write", Self::AcknowledgeBeforeWrite),
         ("skip-the-overlay", Self::SkipTheOverlay),
         ("reuse-an-origin", Self::ReuseAnOrigin),
@@ -330,6 +334,8 @@ impl PlantedBug {
             Self::AcknowledgeAnOutrankedPut,
         ),
         ("outlive-the-layout", Self::OutliveTheLayout),
+        ("ingest-over-newer-writes", Self::IngestOverNewerWrites),
+        ("drop-before-the-proof", Self::DropBeforeTheProof),
     ];
 
     /// The bug with this name.

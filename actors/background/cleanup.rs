@@ -3,6 +3,7 @@
 //! An old owner holds records of slices that it does not own after a rebalance. A fallback holds such records if their
 //! owner is no longer a member. A record is deleted only after all current owners have synced it (REPLICATION.md,
 //! section 9). The owners' slice clocks prove this for most records; only the other records are sent.
+//! The rest of the slice is then dropped as one range.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,14 +18,20 @@ use cartwheel::merkle::Sum;
 use cartwheel::message::client::{JobKind, RequestError};
 use cartwheel::message::tree::SliceClocksQuery;
 use cartwheel::node::NodeId;
+use cartwheel::replica::BulkStep;
 use cartwheel::ring::Ring;
 use cartwheel::store::{Family, HintKey, Range, SliceId, StoredKey, successor};
-use cartwheel::transfer::Cleanup;
+use cartwheel::transfer::{Cleanup, DropProof};
 use futures::future::join_all;
 
 use super::context::NodeContext;
+use super::holds::Hold;
+use super::streams::page_bytes;
 
 const PASS_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The time after a complete pass until the pass that finds the node drained.
+const CHECK_AFTER: Duration = Duration::from_millis(100);
 
 /// The outcome for a partially read slice: records may remain.
 const INCOMPLETE: Delivered = Delivered {
@@ -33,9 +40,12 @@ const INCOMPLETE: Delivered = Delivered {
 };
 
 pub async fn cleanup(node: Arc<NodeContext>) {
-    let mut cleanup = Cleanup::default();
+    let (mut cleanup, mut changed) = (Cleanup::default(), node.shards.ring.changed());
+    let mut wait = PASS_INTERVAL;
     loop {
-        tokio::time::sleep(PASS_INTERVAL).await;
+        // The timeout and a change of the layout both begin a pass.
+        let _ = tokio::time::timeout(wait, changed).await;
+        (wait, changed) = (PASS_INTERVAL, node.shards.ring.changed());
         let ring = node.ring();
         let (view, is_member) = (
             ring.layout().view(),
@@ -48,6 +58,9 @@ pub async fn cleanup(node: Arc<NodeContext>) {
         match node.drain_all(&ring).await {
             Ok(pass) => {
                 node.report_pass(pass);
+                if pass.tried > 0 && pass.tried == pass.delivered {
+                    wait = CHECK_AFTER;
+                }
                 node.published
                     .drained_epoch
                     .replace(cleanup.passed(view, pass));
@@ -86,7 +99,7 @@ impl NodeContext {
         for slice in slices {
             let clock = common_clock(slice, ring.placement(slice).owners(), &clocks);
             let known = clock.map(Arc::new).map(|clock| Known { view, clock });
-            all += match self.drain(slice, known).await {
+            all += match self.drop_or_drain(slice, known).await {
                 Ok(drained) => drained,
                 Err(error) if failpoints::is_planted(PlantedBug::StopAtTheDamaged) => {
                     return Err(error);
@@ -126,6 +139,88 @@ impl NodeContext {
             Some((node, read.ok()?.into_clocks()))
         });
         join_all(clocks).await.into_iter().flatten().collect()
+    }
+
+    async fn drop_or_drain(
+        &self,
+        slice: SliceId,
+        known: Option<Known>,
+    ) -> Result<Delivered, RequestError> {
+        if let Some(known) = &known
+            && let Some(dropped) = self.drop_slice(slice, known).await?
+        {
+            return Ok(dropped);
+        }
+        self.drain(slice, known).await
+    }
+
+    /// Hands off the records that the owners' clocks don't imply, and drops the others. `None` if records remain.
+    async fn drop_slice(
+        &self,
+        slice: SliceId,
+        known: &Known,
+    ) -> Result<Option<Delivered>, RequestError> {
+        let ((mut from, until), mut proof, mut all) = (
+            StoredKey::range_of(slice),
+            DropProof::default(),
+            Delivered::default(),
+        );
+        loop {
+            let Ok(permit) = self.scheduler.admit(JobKind::Cleanup).await else {
+                return Ok(None);
+            };
+            let range = Range {
+                family: Family::Objects,
+                from,
+                until: until.clone(),
+                entries_max: usize::MAX,
+                bytes_max: page_bytes(permit.grant),
+            };
+            let read = self.reader.read(range).await?;
+            let records = read
+                .entries
+                .iter()
+                .filter_map(|(key, record)| Some((StoredKey::parse(key.clone()).ok()?, record)));
+            let unproven = records.filter(|(key, record)| !proof.add(key, record, &known.clock));
+            let hints: Vec<_> = unproven
+                .map(|(key, _)| HintKey {
+                    owner: self.node,
+                    key,
+                })
+                .collect();
+            let mut report = self
+                .hand_off_all(hints.into_iter(), Some(known), permit.grant.size)
+                .await;
+            let failed = report.outcome.tried - report.outcome.delivered;
+            let tried = u32::try_from(read.entries.len()).unwrap_or(u32::MAX);
+            report.outcome = Delivered {
+                tried,
+                delivered: tried - failed,
+            };
+            report.bytes = read
+                .entries
+                .iter()
+                .map(|(key, record)| (key.len() + record.len()) as u64)
+                .sum();
+            report.delay_factor = self.config.rebalance_delay_factor;
+            all += report.outcome;
+            permit.finish(report);
+            match read.entries.last() {
+                _ if failed > 0 => return Ok(None),
+                Some((last, _)) if !read.whole => from = successor(last),
+                _ => break,
+            }
+        }
+        if self.ring().layout().view() != known.view {
+            return Ok(None);
+        }
+        let dropped = async {
+            Hold::take(self, slice, StoredKey::range_of(slice))
+                .await?
+                .execute(BulkStep::Drop(proof.sum))
+                .await
+        };
+        Ok(dropped.await.ok().map(|()| all))
     }
 
     async fn drain(&self, slice: SliceId, known: Option<Known>) -> Result<Delivered, RequestError> {

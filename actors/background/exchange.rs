@@ -7,6 +7,7 @@
 //!   replica ◄── merges ──
 //! ```
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,7 +23,7 @@ use cartwheel::node::{NodeId, ShardId};
 use cartwheel::repair::{Ended, Exchange, ExchangeStats, Exchanged, Found, PullError};
 use cartwheel::store::{DiskPressure, DiskUsage, SliceId};
 use cartwheel::time::WallTime;
-use cartwheel::transfer::Rebalance;
+use cartwheel::transfer::{PageError, Rebalance};
 use cartwheel::version::Origin;
 
 use super::NodeContext;
@@ -54,6 +55,9 @@ pub(super) enum ExchangeError {
     /// The disk is too full to accept a transfer.
     #[error("the disk has only {} MB free: free some space, or run `cartwheel cluster cancel`", .0.free_bytes / 1_000_000)]
     DiskLow(DiskUsage),
+    /// A page of the peer's records is damaged.
+    #[error(transparent)]
+    Page(#[from] PageError),
     /// The peer's records could not be merged.
     #[error(transparent)]
     Pull(#[from] PullError),
@@ -72,7 +76,7 @@ impl ExchangeError {
     }
 
     /// Whether the error aborts the whole exchange.
-    fn is_final(&self) -> bool {
+    pub(super) fn is_final(&self) -> bool {
         self.is_outage() || matches!(self, Self::Pull(PullError::Reopened))
     }
 
@@ -116,7 +120,7 @@ impl NodeContext {
         complete_as_of: Option<WallTime>,
     ) -> Result<(ExchangeStats, Exchanged), ExchangeError> {
         let began_in = self.conditions();
-        let mut exchange = self.begin(peer, complete_as_of).await?;
+        let mut exchange = self.begin_after_streams(kind, peer, complete_as_of).await?;
         if failpoints::is_planted(PlantedBug::JoinTheClockFirst) {
             self.join_clocks(&exchange.clone().finish().complete, &exchange.own_origins);
         }
@@ -132,7 +136,7 @@ impl NodeContext {
             match exchange.descent.next(permit.grant.size.into()) {
                 Found::Inner(nodes) => self.descend(peer, nodes, &mut exchange).await?,
                 Found::Records(nodes) => {
-                    self.check_disk(&nodes)?;
+                    self.check_disk(nodes.iter().map(|node| node.slice))?;
                     found.nodes += nodes.len() as u64;
                     let outcome = self.pull_records(peer, &nodes, &exchange).await;
                     let goes_on = exchange.descent.ended(&nodes, end_of(&outcome));
@@ -163,13 +167,11 @@ impl NodeContext {
     /// slices that a repair skips.
     fn choose_slices(&self, kind: JobKind, peer: NodeId, exchange: &mut Exchange) -> u64 {
         let (ring, node) = (self.ring(), self.node);
-        let slices = match kind {
-            JobKind::Rebuild => ring.slices_of(node, node).into_iter().collect(),
-            JobKind::Rebalance => Rebalance::slices(&ring, node),
-            _ => {
-                let here = |slice| ring.gains(slice, node);
-                return exchange.defer_transfers(here, |slice| ring.gains(slice, peer));
-            }
+        let Some(slices) = self.slices_to_transfer(kind) else {
+            return exchange.defer_transfers(
+                |slice| ring.gains(slice, node),
+                |slice| ring.gains(slice, peer),
+            );
         };
         exchange.restrict_to(&slices);
         if let Some(progress) = exchange.progress(&slices) {
@@ -178,8 +180,22 @@ impl NodeContext {
         0
     }
 
+    /// The slices that a job transfers to this node; `None` for a repair.
+    pub(super) fn slices_to_transfer(&self, kind: JobKind) -> Option<BTreeSet<SliceId>> {
+        match kind {
+            JobKind::Rebuild => Some(
+                self.ring()
+                    .slices_of(self.node, self.node)
+                    .into_iter()
+                    .collect(),
+            ),
+            JobKind::Rebalance => Some(Rebalance::slices(&self.ring(), self.node)),
+            _ => None,
+        }
+    }
+
     /// The view of the layout, and whether the store is rebuilding.
-    fn conditions(&self) -> (View, bool) {
+    pub(super) fn conditions(&self) -> (View, bool) {
         (
             self.shards.ring.read().layout().view(),
             self.rebuild.is_rebuilding(),
@@ -188,7 +204,10 @@ impl NodeContext {
 
     /// A throttled exchange can last for hours. After a layout change cleanup may drain the records that it has pulled, and
     /// its clocks would then cover records that this node lacks. A rebuild must not wait for it either.
-    fn check_conditions(&self, (view, was_rebuilding): (View, bool)) -> Result<(), ExchangeError> {
+    pub(super) fn check_conditions(
+        &self,
+        (view, was_rebuilding): (View, bool),
+    ) -> Result<(), ExchangeError> {
         let (now, is_rebuilding) = self.conditions();
         let has_changed = now != view && !failpoints::is_planted(PlantedBug::OutliveTheLayout);
         if has_changed || is_rebuilding && !was_rebuilding {
@@ -204,7 +223,7 @@ impl NodeContext {
     }
 
     /// A planned rebalance is not urgent. Lost replicas are restored as fast as client load allows.
-    fn delay_factor(&self, kind: JobKind) -> u32 {
+    pub(super) fn delay_factor(&self, kind: JobKind) -> u32 {
         let is_planned = kind != JobKind::Rebuild && self.shards.ring.read().only_moves();
         if is_planned {
             self.config.rebalance_delay_factor
@@ -214,16 +233,19 @@ impl NodeContext {
     }
 
     /// Stops a transfer to this node at the low disk watermark.
-    fn check_disk(&self, nodes: &[TreeNode]) -> Result<(), ExchangeError> {
+    pub(super) fn check_disk(
+        &self,
+        mut slices: impl Iterator<Item = SliceId>,
+    ) -> Result<(), ExchangeError> {
         let disk = self.store.upgrade().and_then(|store| store.disk_usage());
         let ring = self.shards.ring.read();
-        let is_transfer = || nodes.iter().any(|node| ring.gains(node.slice, self.node));
+        let mut is_transfer = || slices.any(|slice| ring.gains(slice, self.node));
         let low = DiskUsage::reaches(disk, DiskPressure::Low).filter(|_| is_transfer());
         low.map_or(Ok(()), |disk| Err(ExchangeError::DiskLow(disk)))
     }
 
     /// Reads the Merkle roots of the slices that both nodes own: first the peer's roots, then this node's roots.
-    async fn begin(
+    pub(super) async fn begin(
         &self,
         peer: NodeId,
         complete_as_of: Option<WallTime>,

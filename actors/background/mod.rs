@@ -2,7 +2,7 @@
 //!
 //! | job | runs in | logic in |
 //! |---|---|---|
-//! | rebuild, rebalance | `transfer.rs` | `src/transfer/` |
+//! | rebuild, rebalance | `transfer.rs`, `streams.rs` | `src/transfer/` |
 //! | hints | `hint_store.rs` | `src/hints/` |
 //! | cleanup | `cleanup.rs` | `src/transfer/cleanup.rs` |
 //! | repair | `anti_entropy.rs` | `src/repair/` |
@@ -17,10 +17,14 @@ mod dirty_slices;
 mod exchange;
 mod gc;
 mod hint_store;
+mod holds;
+mod ingestion;
 mod job;
 mod record_pulls;
 mod scheduler;
 mod scrub;
+mod slice_pages;
+mod streams;
 mod transfer;
 mod trees;
 

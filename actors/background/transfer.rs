@@ -1,4 +1,4 @@
-//! The jobs `rebuild` and `rebalance`: this node pulls the slices that it lacks, in one exchange per source node.
+//! The jobs `rebuild` and `rebalance`: this node streams the slices that it lacks, and then runs one exchange per source.
 //!
 //! After a restart, the Merkle trees show which records remain to be transferred.
 
@@ -16,7 +16,7 @@ use cartwheel::transfer::Rebalance;
 use super::context::NodeContext;
 use super::exchange::ExchangeError;
 
-/// How often the idle actor checks for slices to transfer.
+/// How often the idle actor checks for a rebuild. A change of the layout wakes the actor at once.
 const IDLE_POLL: Duration = Duration::from_secs(1);
 
 /// The time between two exchanges of a rebalance.
@@ -67,6 +67,7 @@ impl TransferActor {
     }
 
     fn exchange_later(&mut self, context: &mut Context<Self>) {
+        let changed = self.node.shards.ring.changed();
         let task = self.task();
         let has_ended =
             |(kind, _): &mut (JobKind, _)| task.as_ref().is_none_or(|task| task.kind != *kind);
@@ -74,7 +75,12 @@ impl TransferActor {
             self.node.scheduler.set_idle(kind);
         }
         let wait = task.map_or(IDLE_POLL, |task| task.interval);
-        context.run_later(wait.min(self.node.repair_interval()), Self::exchange);
+        let waited = tokio::time::timeout(wait.min(self.node.repair_interval()), changed);
+        context.spawn(
+            waited
+                .into_actor(self)
+                .map(|_, actor, context| actor.exchange(context)),
+        );
     }
 
     fn exchange(&mut self, context: &mut Context<Self>) {

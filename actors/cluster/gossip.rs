@@ -249,9 +249,14 @@ pub struct Report(pub Progress);
 impl Handler<Report> for GossipActor {
     type Result = ();
 
-    fn handle(&mut self, Report(progress): Report, _: &mut Self::Context) {
+    fn handle(&mut self, Report(progress): Report, context: &mut Self::Context) {
         self.gossip.report(progress);
         self.share();
+        // The next phase waits for this report, so the peers get it before the next round.
+        self.parts
+            .peers
+            .nodes()
+            .for_each(|peer| self.pull(peer, context));
     }
 }
 

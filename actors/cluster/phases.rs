@@ -19,6 +19,7 @@ use cartwheel::message::layout::LayoutPull;
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
 use cartwheel::transfer::Rebalance;
+use futures::future::select_all;
 
 use super::change_votes::CastVote;
 use super::gossip::Report;
@@ -30,7 +31,7 @@ use crate::runtime::{Clock, Snapshot, post};
 #[derive(Clone)]
 pub struct Phases {
     pub node: NodeId,
-    /// The polling interval.
+    /// The longest time between two checks: no event tells that a silent node now counts as down.
     pub round: Duration,
     pub ring: Snapshot<Ring>,
     pub ring_actor: Addr<RingActor>,
@@ -48,13 +49,25 @@ impl Phases {
     pub(super) async fn watch_always(self) {
         let mut confirmed = 0;
         loop {
+            let changed = self.changed();
             confirmed = self.confirm(confirmed).await.unwrap_or(confirmed);
             self.report(confirmed);
             match self.next().await {
                 Some(state) => self.follow(state).await,
-                None => tokio::time::sleep(self.round).await,
+                None => _ = tokio::time::timeout(self.round, changed).await,
             }
         }
+    }
+
+    /// Resolves once the layout, a peer's progress or this node's progress has changed.
+    fn changed(&self) -> impl Future + use<> {
+        let changes = [
+            self.ring.changed(),
+            self.members.snapshot.changed(),
+            self.rebalance.changed(),
+            self.drained_epoch.changed(),
+        ];
+        select_all(changes.map(Box::pin))
     }
 
     /// Confirms the layout change once the new owners are ready. Returns the epoch if this call has confirmed it.

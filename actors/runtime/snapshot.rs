@@ -3,14 +3,16 @@
 use std::sync::Arc;
 
 use arc_swap::{ArcSwap, Guard};
+use tokio::sync::Notify;
+use tokio::sync::futures::OwnedNotified;
 
 /// A shared value that is replaced as a whole. Readers never wait, and keep the version that they loaded.
 #[derive(Debug)]
-pub struct Snapshot<T>(Arc<ArcSwap<T>>);
+pub struct Snapshot<T>(Arc<ArcSwap<T>>, Arc<Notify>);
 
 impl<T> Snapshot<T> {
     pub fn new(value: T) -> Self {
-        Self(Arc::new(ArcSwap::from_pointee(value)))
+        Self(Arc::new(ArcSwap::from_pointee(value)), Arc::default())
     }
 
     pub fn current(&self) -> Arc<T> {
@@ -33,12 +35,18 @@ impl<T> Snapshot<T> {
     /// Replaces the value. Only the actor that owns the snapshot may call this.
     pub fn replace(&self, value: T) {
         self.0.store(Arc::new(value));
+        self.1.notify_waiters();
+    }
+
+    /// Resolves at the first replacement after this call. Call it before reading the value, so that no change is missed.
+    pub fn changed(&self) -> OwnedNotified {
+        Arc::clone(&self.1).notified_owned()
     }
 }
 
 impl<T> Clone for Snapshot<T> {
     fn clone(&self) -> Self {
-        Self(Arc::clone(&self.0))
+        Self(Arc::clone(&self.0), Arc::clone(&self.1))
     }
 }
 

@@ -16,7 +16,7 @@ use cartwheel::gc::{ClockKey, Clocks, SliceClocks};
 use cartwheel::hints::HintQuota;
 use cartwheel::merkle::LeafLoad;
 use cartwheel::node::{NodeId, ShardId};
-use cartwheel::replica::{Action, Command, Effect, Replica, ReplicaError};
+use cartwheel::replica::{Action, BulkStep, Command, Effect, Replica, ReplicaError};
 use cartwheel::ring::Ring;
 use cartwheel::store::{
     Batch, Completion, DiskPressure, DiskUsage, Durability, Family, Submission,
@@ -139,6 +139,10 @@ impl ReplicaActor {
                 let placement = self.parts.ring.read().placement(command.key.slice());
                 delivery.on_fallback = !placement.owners().contains(&self.parts.node);
             }
+            if !self.admits_bulk(&command) {
+                self.effects.push(command.refuse(ReplicaError::NotOwner));
+                continue;
+            }
             if command.is_read() && self.parts.rebuild.lacks(command.key.slice()) {
                 self.effects.push(command.refuse(ReplicaError::Rebuilding));
                 continue;
@@ -146,6 +150,28 @@ impl ReplicaActor {
             let store = &*self.parts.runtime.store;
             self.machine
                 .execute(command, store, &mut *self.entropy, &mut self.effects);
+        }
+    }
+
+    /// Only an owner ingests a table, and no owner drops a slice. The layout may have changed since the job's check.
+    fn admits_bulk(&self, command: &Command<Requester>) -> bool {
+        let Action::Bulk(_, step) = &command.action else {
+            return true;
+        };
+        let is_owner = self
+            .parts
+            .ring
+            .read()
+            .placement(command.key.slice())
+            .owners()
+            .contains(&self.parts.node);
+        match **step {
+            BulkStep::Ingest(_) => {
+                self.parts.rebuild.note_queued();
+                is_owner
+            }
+            BulkStep::Drop(_) => !is_owner,
+            BulkStep::Hold(..) | BulkStep::Release => true,
         }
     }
 

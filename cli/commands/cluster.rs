@@ -4,6 +4,7 @@ mod history;
 mod init;
 mod plan;
 mod progress;
+mod transfer_bar;
 
 use std::fmt::Display;
 use std::num::ParseIntError;
@@ -13,11 +14,11 @@ use cartwheel::message::client::{ClusterDescription, ClusterMember, MemberChange
 use cartwheel::node::NodeId;
 use cartwheel_client::{Client, Error};
 use clap::{Args, Subcommand};
-use plan::plan_as_text;
+use plan::show_plan;
 use progress::progress;
+use transfer_bar::TransferBar;
 
 use self::history::history_as_text;
-use super::jobs::note_slowed_rebalance;
 use crate::arguments::Target;
 use crate::failure::Failure;
 use crate::output::{self, Format};
@@ -216,11 +217,9 @@ impl Cluster {
                     } else {
                         client.plan_layout().await?
                     };
-                    output::show(format, &plan, plan_as_text)?;
-                    note_slowed_rebalance(&client).await;
-                    Ok(())
+                    show_plan(&client, &plan, format).await
                 }
-                Action::Commit(commit) => commit.run(&client, format).await,
+                Action::Commit(commit) => commit.run(target, &client, format).await,
                 Action::Cancel => show(client.cancel_layout().await?).await,
             }
         })
@@ -228,7 +227,12 @@ impl Cluster {
 }
 
 impl Commit {
-    async fn run(self, client: &Client, format: Option<Format>) -> Result<(), Failure> {
+    async fn run(
+        self,
+        target: &Target,
+        client: &Client,
+        format: Option<Format>,
+    ) -> Result<(), Failure> {
         let plan = if !self.without.is_empty() {
             client.commit_layout_without(self.without).await?
         } else if self.force.force {
@@ -236,10 +240,9 @@ impl Commit {
         } else {
             client.commit_layout().await?
         };
-        output::show(format, &plan, plan_as_text)?;
-        note_slowed_rebalance(client).await;
+        show_plan(client, &plan, format).await?;
         if self.wait {
-            settled(client, plan.epoch).await?;
+            TransferBar::shown_during(target, settled(client, plan.epoch)).await?;
         }
         Ok(())
     }
@@ -262,7 +265,7 @@ impl Remove {
 /// Commits the staged changes, and waits until the rebalance has finished.
 pub async fn move_data(client: &Client, format: Option<Format>) -> Result<(), Failure> {
     let plan = client.commit_layout().await?;
-    output::show(format, &plan, plan_as_text)?;
+    show_plan(client, &plan, format).await?;
     settled(client, plan.epoch).await
 }
 

@@ -103,22 +103,6 @@ fn rate_as_text(bytes: u64) -> String {
     format!("{}/s", bytesize::ByteSize(bytes).display().si())
 }
 
-/// Warns that the rebalance of a plan would wait or take longer than estimated.
-pub async fn note_slowed_rebalance(client: &Client) {
-    let jobs = client.jobs().await.into_iter().flat_map(|node| node.jobs);
-    for job in jobs.filter(|job| job.kind == JobKind::Rebalance) {
-        if job.state == JobState::Paused {
-            output::note(
-                "The rebalance is paused: no data moves until `cartwheel jobs resume rebalance`.",
-            );
-        } else if let Some(limit) = job.limit.map(rate_as_text) {
-            output::note(&format!(
-                "The rebalance is limited to {limit} on each node, which the estimate ignores."
-            ));
-        }
-    }
-}
-
 const HEADINGS: [&str; 8] = [
     "node",
     "job",

@@ -144,7 +144,9 @@ const BY_LAYOUTS: [&str; 5] = [
 ];
 
 /// What must happen with each class of faults.
-const CHANGES: [&str; 4] = [
+const CHANGES: [&str; 6] = [
+    "a table that was ingested",
+    "a slice that was dropped by range",
     "a node that joined",
     "a node that left",
     "a node that was replaced",

@@ -10,16 +10,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use cartwheel::node::ShardId;
 use cartwheel::store::{
-    Committer, CompletionSink, Delivery, Family, Peek, Range, ReplicaStore, Sinks, StoreError,
-    StoreOperation, Submission, Ticket,
+    Bulk, Committer, CompletionSink, Delivery, DiskUsage, Family, Peek, Range, ReplicaStore, Sinks,
+    StoreError, StoreOperation, Submission, Ticket,
 };
 use cartwheel_memory_store::{MemoryMode, MemoryStore};
-
 use tokio::sync::Notify;
 
 use crate::dice::Dice;
 use crate::trace::now;
-use cartwheel::store::DiskUsage;
 
 /// Once in so many times a record is not in memory.
 const PEEKS_PER_MISS: u64 = 2;
@@ -240,6 +238,19 @@ impl Committer for SlowStore {
             })
         });
         self.state().submitted.extend(records);
+        if let Some(Bulk::Ingest(table)) = &submission.batch.bulk {
+            let records = table.records.iter().map(|(key, record)| Submitted {
+                at: now(),
+                key: key.as_bytes().clone(),
+                record: record.clone(),
+            });
+            let mut state = self.state();
+            state.submitted.extend(records);
+            state.meet("a table that was ingested");
+        }
+        if let Some(Bulk::Drop(_)) = &submission.batch.bulk {
+            self.state().meet("a slice that was dropped by range");
+        }
         self.memory.submit(submission);
         self.asked.notify_one();
     }

@@ -46,7 +46,8 @@ pub struct StepReport {
     pub bytes: u64,
     /// The client requests of the peer since the last step.
     pub remote: ClientLoad,
-    /// Under client load, the delay before the next step is this multiple of the step's duration.
+    /// While client requests are slow, the delay before the next step is this multiple of the step's duration. Under
+    /// other client load the multiple is at most one.
     pub delay_factor: u32,
 }
 
@@ -117,8 +118,16 @@ impl Throttle {
         }
         self.count(requests.answered, now);
         match self.is_under_load {
-            true => took.min(DELAY_MAX) * step.delay_factor,
+            true => took.min(DELAY_MAX + working_time(step.bytes)) * self.delay_factor(step),
             false => Duration::ZERO,
+        }
+    }
+
+    fn delay_factor(&self, step: &StepReport) -> u32 {
+        if self.is_yielding() {
+            step.delay_factor
+        } else {
+            step.delay_factor.min(1)
         }
     }
 
@@ -152,6 +161,11 @@ impl Throttle {
             self.window = Some((now, answered));
         }
     }
+}
+
+/// The longest time for which a step of so many bytes keeps a core busy: ten nanoseconds a byte.
+fn working_time(bytes: u64) -> Duration {
+    Duration::from_nanos(bytes.saturating_mul(10))
 }
 
 #[cfg(test)]
@@ -205,17 +219,21 @@ mod tests {
     }
 
     #[test]
-    fn the_delay_factor_scales_the_delay() {
-        let delay = |delay_factor| {
+    fn a_job_keeps_half_of_the_time_beside_fast_requests_and_its_floor_beside_slow_ones() {
+        let delay = |delay_factor, slow| {
             let step = StepReport {
                 delay_factor,
                 ..StepReport::default()
             };
-            Throttle::default().observe(&step, DELAY_MAX, ClientLoad::default(), Moment::default())
+            let requests = ClientLoad {
+                answered: 100,
+                slow,
+            };
+            Throttle::default().observe(&step, DELAY_MAX, requests, Moment::default())
         };
         assert_eq!(
-            [1, 10, 0].map(delay),
-            [DELAY_MAX, DELAY_MAX * 10, Duration::ZERO]
+            [delay(3, 0), delay(3, 50), delay(0, 50)],
+            [DELAY_MAX, DELAY_MAX * 3, Duration::ZERO]
         );
     }
 }

@@ -69,6 +69,16 @@ impl Forest {
         self.changed.push(LeafKey { slice, leaf });
     }
 
+    /// Empties the tree of a slice whose records are all removed.
+    pub fn clear(&mut self, slice: SliceId) {
+        let leaves = (0..LEAVES).map(|leaf| LeafKey { slice, leaf });
+        let stored: Vec<_> = leaves
+            .filter(|key| self.sum(TreeNode::leaf(slice, key.leaf)) != Some(Sum::default()))
+            .collect();
+        self.changed.extend(stored);
+        self.trees.remove(&slice);
+    }
+
     /// Adds the changed leaves to the batch of their records. An empty leaf is not stored.
     pub fn write(&mut self, batch: &mut Batch) {
         self.changed.sort_unstable();

@@ -22,6 +22,6 @@ mod tree;
 pub use forest::{Forest, Replaced};
 pub use leaf_key::LeafKey;
 pub use leaf_load::LeafLoad;
-pub use node::TreeNode;
+pub use node::{LEAVES, TreeNode, leaf_of};
 pub use recount::Recount;
 pub use sum::{Fingerprint, LeafSum, Sum};

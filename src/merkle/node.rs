@@ -17,7 +17,7 @@ const LEAF_LEVEL: u8 = 5;
 pub(crate) const CHILDREN: u16 = 1 << BITS_PER_LEVEL;
 
 /// The number of leaves of a tree: with 256 slices and a million keys, each leaf has four records.
-pub(crate) const LEAVES: u16 = 1 << (BITS_PER_LEVEL * LEAF_LEVEL);
+pub const LEAVES: u16 = 1 << (BITS_PER_LEVEL * LEAF_LEVEL);
 
 /// A node of the tree of a slice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -117,7 +117,7 @@ impl TreeNode {
 }
 
 /// The number of the leaf of a key.
-pub(crate) fn leaf_of(hash: KeyHash, partition_bits: u8) -> u16 {
+pub fn leaf_of(hash: KeyHash, partition_bits: u8) -> u16 {
     let within = hash.0 << partition_bits;
     (within >> (64 - u32::from(BITS_PER_LEVEL * LEAF_LEVEL))) as u16
 }

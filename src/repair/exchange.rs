@@ -168,11 +168,19 @@ impl Exchange {
         here: impl Fn(SliceId) -> bool,
         there: impl Fn(SliceId) -> bool,
     ) -> u64 {
-        let lacks = |has: u32, of: u32| has < of - of / 10;
         self.descent.defer(|slice| {
             let (own, theirs) = self.records.get(&slice).copied().unwrap_or_default();
             lacks(own, theirs) && here(slice) || lacks(theirs, own) && there(slice)
         })
+    }
+
+    /// Those of these slices in which this node lacks so many of the peer's records that a stream beats an exchange.
+    pub fn to_stream(&self, slices: &BTreeSet<SliceId>) -> Vec<SliceId> {
+        let wanted = self
+            .records
+            .iter()
+            .filter(|(slice, (own, theirs))| slices.contains(slice) && lacks(*own, *theirs));
+        wanted.map(|(slice, _)| *slice).collect()
     }
 
     /// Limits the exchange to `slices`. All other slices that differ count as incomplete.
@@ -238,6 +246,11 @@ impl Exchange {
             view: self.source.1,
         }
     }
+}
+
+/// Whether a node that has `has` records of a slice lacks over a tenth of a peer's `of` records.
+fn lacks(has: u32, of: u32) -> bool {
+    has < of - of / 10
 }
 
 #[cfg(test)]

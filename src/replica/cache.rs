@@ -8,6 +8,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::cache_entry::CacheEntry;
 use super::seen::Seen;
+use crate::key::PartitionId;
 use crate::store::StoredKey;
 use crate::util::UnorderedMap;
 use crate::version::{Digest, Record};
@@ -30,6 +31,8 @@ pub(super) struct RecordCache {
     /// The CLOCK queue, with the hash of each entry. The hand is at the front.
     clock: VecDeque<u64>,
     seed: u64,
+    /// Added to the seed, by the low byte of a key's partition. A new number makes the partition's entries unreachable.
+    generations: Box<[u32; 256]>,
     refused: Seen,
     bytes: usize,
     bytes_max: usize,
@@ -41,6 +44,7 @@ impl RecordCache {
             tables: (0..TABLES).map(|_| UnorderedMap::default()).collect(),
             clock: VecDeque::new(),
             seed,
+            generations: Box::new([0; 256]),
             refused: Seen::default(),
             bytes: 0,
             bytes_max,
@@ -99,12 +103,19 @@ impl RecordCache {
         }
     }
 
+    /// Removes the records of a partition, and maybe of some others. The CLOCK hand frees their memory.
+    pub(super) fn remove_partition(&mut self, partition: PartitionId) {
+        let generation = &mut self.generations[usize::from(partition.0 as u8)];
+        *generation = generation.wrapping_add(1);
+    }
+
     pub(super) fn clear(&mut self) {
         *self = Self::new(self.bytes_max, self.seed);
     }
 
     fn hash(&self, key: &StoredKey) -> u64 {
-        xxh3_64_with_seed(key.as_bytes(), self.seed)
+        let generation = self.generations[usize::from(key.slice().partition.0 as u8)];
+        xxh3_64_with_seed(key.as_bytes(), self.seed.wrapping_add(generation.into()))
     }
 
     fn find(&mut self, key: &StoredKey) -> Option<&mut CacheEntry> {

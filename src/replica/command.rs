@@ -7,10 +7,10 @@ use bytes::Bytes;
 use super::reply::{RecordReply, ReplicaError};
 use super::summary::Summary;
 use crate::gc::SliceClock;
-use crate::merkle::LeafSum;
+use crate::merkle::{LeafSum, Sum};
 use crate::message::client::RequestError;
 use crate::node::{NodeId, OperationId};
-use crate::store::{Durability, StoredKey, Submission, Ticket};
+use crate::store::{Durability, StoredKey, Submission, Table, Ticket};
 use crate::time::WallTime;
 use crate::version::{Attributes, ConflictRule, Context, Dot, Issued, RequestId, Stamp};
 
@@ -55,6 +55,22 @@ pub enum Action {
     RecordHints(Vec<NodeId>),
     /// Updates the hints of a delivered record, unless the local record has changed since.
     Delivered(Box<Delivery>),
+    /// A step of a bulk change in the slice of the command's key. The number names the hold.
+    Bulk(u64, Box<BulkStep>),
+}
+
+/// A bulk change first holds its key range, so that no command works on a record that the change replaces or removes.
+#[derive(Clone, Debug)]
+pub enum BulkStep {
+    /// Makes commands for the keys from the first bound up to the second wait. The reply comes once the store shows all
+    /// earlier changes. A slice has one hold at a time.
+    Hold(Bytes, Bytes),
+    /// Adds records of the held range whose keys have no record, and ends the hold.
+    Ingest(Arc<Table>),
+    /// Removes all records of the held slice if they have this sum, and ends the hold.
+    Drop(Sum),
+    /// Ends the hold without a change. There is no reply.
+    Release,
 }
 
 /// A record pulled from another owner, with that owner's slice clock.
@@ -140,7 +156,8 @@ impl<A> Command<A> {
             | Action::Rewrite
             | Action::Repair(_)
             | Action::RecordHints(_)
-            | Action::Delivered(_) => ReplicaReply::Stored(Err(error)),
+            | Action::Delivered(_)
+            | Action::Bulk(..) => ReplicaReply::Stored(Err(error)),
         }
     }
 }

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use bytes::Bytes;
+
 use super::command::Command;
 use crate::failpoints::{self, PlantedBug};
 use crate::limits::{LOADS_MAX, QUEUED_PER_KEY_MAX};
@@ -59,6 +61,15 @@ impl<A> Loads<A> {
         let key = self.keys.remove(&ticket)?;
         let queue = self.queues.remove(&key)?;
         Some((key, queue))
+    }
+
+    /// Ends the loads of these keys, whose results are then ignored. Returns the queued commands.
+    pub(super) fn cancel(&mut self, keys: &std::ops::Range<Bytes>) -> Vec<Command<A>> {
+        self.keys.retain(|_, key| !keys.contains(key.as_bytes()));
+        let cancelled = self
+            .queues
+            .extract_if(.., |key, _| keys.contains(key.as_bytes()));
+        cancelled.flat_map(|(_, queue)| queue).collect()
     }
 
     /// Ends all loads. Returns the queued commands.

@@ -9,6 +9,7 @@ use bytes::Bytes;
 
 use super::command::{Action, Command, Effect, ReplicaReply};
 use super::hints::HintChange;
+use super::holds::Holds;
 use super::large_reads::LargeReads;
 use super::loads::{Loads, LoadsFull};
 use super::peeks::Peeks;
@@ -31,13 +32,14 @@ use crate::version::{ContextSecret, Origin, Record};
 /// One shard's replica. `A` is the handle of a command's sender.
 #[derive(Debug)]
 pub struct Replica<A> {
-    policy: Policy,
-    pipeline: Pipeline<A>,
-    loads: Loads<A>,
+    pub(super) policy: Policy,
+    pub(super) pipeline: Pipeline<A>,
+    pub(super) loads: Loads<A>,
     read_peeks: Peeks,
     /// Writes track their peeks separately: a Bloom filter answers the peek for a new key even if all read peeks miss.
     write_peeks: Peeks,
-    large_reads: LargeReads<A>,
+    pub(super) large_reads: LargeReads<A>,
+    pub(super) holds: Holds<A>,
     failed: Option<StoreError>,
 }
 
@@ -56,6 +58,7 @@ impl<A: Clone> Replica<A> {
             read_peeks: Peeks::default(),
             write_peeks: Peeks::default(),
             large_reads: LargeReads::default(),
+            holds: Holds::default(),
             failed: None,
         }
     }
@@ -196,12 +199,15 @@ impl<A: Clone> Replica<A> {
                 .pipeline
                 .change_hints(&command, replaced, change, effects);
         }
+        if let Action::Bulk(number, step) = &command.action {
+            return self.bulk(&command, (*number, step), entropy, effects);
+        }
         if let Action::HasProcessed(dots) = &command.action {
             let (clocks, slice) = (&self.pipeline.clocks, command.key.slice());
             let has = dots.iter().all(|dot| clocks.covers(slice, *dot));
             return effects.push(command.reply(ReplicaReply::Processed(has)));
         }
-        if self.is_same(&command) {
+        if !self.holds.contains(&command.key) && self.is_same(&command) {
             return effects.push(command.reply(ReplicaReply::Got(RecordReply::Same)));
         }
         let writes = !command.is_read();
@@ -225,40 +231,16 @@ impl<A: Clone> Replica<A> {
         matches!(&command.action, Action::Read(Some(summary)) if self.pipeline.has_written(&command.key, summary))
     }
 
-    fn postpone(&mut self, command: Command<A>, len: usize, effects: &mut Vec<Effect<A>>) {
-        if let Err(command) = self.large_reads.wait(command, len) {
-            self.refuse(&command, effects);
-        }
-    }
-
-    /// Whether reads of large records wait for the next burst. The caller must call [`Self::resume`] in the next burst,
-    /// after the newly arrived commands.
-    pub fn has_postponed(&self) -> bool {
-        self.large_reads.are_waiting()
-    }
-
-    /// Executes the postponed reads of large records that fit into this burst. At least one read is executed, since
-    /// other large records could otherwise fill every burst and starve the queue.
-    pub fn resume(
-        &mut self,
-        store: &dyn ReplicaStore,
-        entropy: &mut dyn Entropy,
-        effects: &mut Vec<Effect<A>>,
-    ) {
-        let mut next = self.large_reads.first();
-        while let Some(command) = next {
-            self.begin(command, store, entropy, effects);
-            next = self.large_reads.next();
-        }
-    }
-
-    fn begin(
+    pub(super) fn begin(
         &mut self,
         command: Command<A>,
         store: &dyn ReplicaStore,
         entropy: &mut dyn Entropy,
         effects: &mut Vec<Effect<A>>,
     ) {
+        if self.holds.contains(&command.key) {
+            return self.wait_for_hold(command, effects);
+        }
         if self.loads.is_loading(&command.key) {
             if let Err(LoadsFull(command)) = self.loads.queue(command) {
                 self.refuse(&command, effects);
@@ -291,7 +273,7 @@ impl<A: Clone> Replica<A> {
         Ok(found)
     }
 
-    fn refuse(&mut self, command: &Command<A>, effects: &mut Vec<Effect<A>>) {
+    pub(super) fn refuse(&mut self, command: &Command<A>, effects: &mut Vec<Effect<A>>) {
         self.policy.counters.overloaded += 1;
         effects.push(command.reply(command.failure(ReplicaError::Overloaded)));
     }
@@ -322,6 +304,7 @@ impl<A: Clone> Replica<A> {
             Completion::Committed { ticket } => {
                 let written = self.pipeline.committed(ticket, effects);
                 written.iter().for_each(|key| self.policy.written(key));
+                self.holds.committed(ticket);
             }
             Completion::Failed { error, .. } => self.fail(error, effects),
             Completion::Loaded { ticket, value } => self.loaded(ticket, value, entropy, effects),
@@ -334,7 +317,12 @@ impl<A: Clone> Replica<A> {
     fn fail(&mut self, error: StoreError, effects: &mut Vec<Effect<A>>) {
         self.pipeline.fail(&error, effects);
         let reason = ReplicaError::StoreFailed(error.to_string());
-        for command in self.loads.drain().chain(self.large_reads.drain()) {
+        for command in self
+            .loads
+            .drain()
+            .chain(self.large_reads.drain())
+            .chain(self.holds.drain())
+        {
             effects.push(command.reply(command.failure(reason.clone())));
         }
         self.failed.get_or_insert(error);

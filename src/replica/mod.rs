@@ -13,13 +13,16 @@
 //! If a shard may have lost a record with a dot that the shard minted, the shard draws a new origin before minting
 //! again (REPLICATION.md, section 1).
 
+mod bulk;
 mod cache;
 mod cache_entry;
 mod command;
+mod committing;
 mod excerpt;
 mod finished;
 mod full_disk;
 mod hints;
+mod holds;
 mod large_reads;
 mod loads;
 mod machine;
@@ -29,6 +32,7 @@ mod overlay;
 mod peeks;
 mod pipeline;
 mod policy;
+mod postponed;
 mod pruning;
 mod reply;
 mod seen;
@@ -37,7 +41,7 @@ mod summary;
 mod write;
 
 pub use command::{
-    Action, ClientWrite, Command, Delivery, Effect, Prepared, PulledRecord, ReplicaReply,
+    Action, BulkStep, ClientWrite, Command, Delivery, Effect, Prepared, PulledRecord, ReplicaReply,
 };
 pub(crate) use excerpt::{Excerpt, siblings_of};
 pub use machine::Replica;

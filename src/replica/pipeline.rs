@@ -13,6 +13,7 @@ use bytes::Bytes;
 
 use super::cache::RecordCache;
 use super::command::{Action, Command, Effect, ReplicaReply};
+use super::committing::Committing;
 use super::hints::{HintChange, HintWriter};
 use super::overlay::Overlay;
 use super::policy::Found;
@@ -26,7 +27,7 @@ use crate::limits::UNWRITTEN_BYTES_MAX;
 use crate::merkle::{Forest, Replaced};
 use crate::node::{NodeId, OperationId, ShardId};
 use crate::store::{
-    Batch, DirtySlice, Durability, Family, SliceId, StoreError, StoredKey, Submission, Ticket,
+    Batch, Bulk, DirtySlice, Durability, Family, SliceId, StoreError, StoredKey, Submission, Ticket,
 };
 use crate::time::WallTime;
 use crate::version::{Origin, Record};
@@ -69,43 +70,6 @@ struct OpenBatch {
     ticket: Ticket,
     batch: Batch,
     durability: Durability,
-}
-
-/// Replies and notices that are due when a batch is committed.
-#[derive(Debug)]
-struct Committing<A> {
-    keys: Vec<StoredKey>,
-    clocks: ClockChange,
-    is_synced: bool,
-    bytes: usize,
-    replies: Vec<(A, OperationId, ReplicaReply)>,
-    /// Records for observers. The overlay can't provide these records, because the overlay drops a record when its key
-    /// is written again.
-    observed: Vec<(StoredKey, Bytes)>,
-}
-
-impl<A> Default for Committing<A> {
-    fn default() -> Self {
-        Self {
-            keys: Vec::new(),
-            clocks: ClockChange::default(),
-            is_synced: false,
-            bytes: 0,
-            replies: Vec::new(),
-            observed: Vec::new(),
-        }
-    }
-}
-
-impl<A> Committing<A> {
-    /// Adds a record for observers, or replaces an older record of the same key.
-    fn observe(&mut self, key: &StoredKey, record: &Bytes, replaces: bool) {
-        let mut observed = self.observed.iter_mut().rev();
-        match observed.find(|(known, _)| replaces && known == key) {
-            Some((_, older)) => *older = record.clone(),
-            None => self.observed.push((key.clone(), record.clone())),
-        }
-    }
 }
 
 impl<A: Clone> Pipeline<A> {
@@ -234,6 +198,32 @@ impl<A: Clone> Pipeline<A> {
         if let Some(owner) = command.stands_in_for {
             self.add_hint(owner, key);
         }
+    }
+
+    /// Submits a bulk change with the changed leaves and clocks, and replies once it is synced. Returns its batch.
+    pub(super) fn store_bulk(
+        &mut self,
+        command: &Command<A>,
+        bulk: Bulk,
+        effects: &mut Vec<Effect<A>>,
+    ) -> Ticket {
+        let ticket = self.batch_for(Durability::Synced, effects);
+        let committing = self.batches.entry(ticket).or_default();
+        committing.replies.push((
+            command.requester.clone(),
+            command.operation,
+            ReplicaReply::Stored(Ok(())),
+        ));
+        match &bulk {
+            Bulk::Ingest(table) if self.observed => committing.observed.clone_from(&table.records),
+            Bulk::Ingest(_) => {}
+            Bulk::Drop(slice) => self.cache.remove_partition(slice.partition),
+        }
+        if let Some(open) = &mut self.open {
+            open.batch.bulk = Some(bulk);
+        }
+        self.submit(effects);
+        ticket
     }
 
     fn add_hint(&mut self, owner: NodeId, key: &StoredKey) {

@@ -178,7 +178,7 @@ impl Policy {
             Action::Write(write) => self.write(command, write, found, clocks),
             Action::Delivered(delivery) => Self::delivered(delivery, &found),
             // The replica machine handles these actions before it looks up the record.
-            Action::RecordHints(_) | Action::HasProcessed(_) => {
+            Action::RecordHints(_) | Action::HasProcessed(_) | Action::Bulk(..) => {
                 Decision::Reply(ReplicaReply::Stored(Ok(())))
             }
         }

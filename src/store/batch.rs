@@ -4,6 +4,8 @@ use std::borrow::Cow;
 
 use bytes::Bytes;
 
+use super::bulk::Bulk;
+
 /// A column family. The family numbers are stored on disk, and must never change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
@@ -58,6 +60,7 @@ impl BatchEntry {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Batch {
     entries: Vec<BatchEntry>,
+    pub bulk: Option<Bulk>,
 }
 
 impl Batch {
@@ -110,6 +113,6 @@ impl Batch {
     }
 
     pub fn is_empty(&self) -> bool {
-        self.entries.is_empty()
+        self.entries.is_empty() && self.bulk.is_none()
     }
 }

@@ -10,6 +10,7 @@
 //! ```
 
 mod batch;
+mod bulk;
 mod dirty_slice;
 mod hint_key;
 mod identity;
@@ -27,6 +28,7 @@ use bytes::Bytes;
 use crate::node::ShardId;
 
 pub use batch::{Batch, BatchEntry, Family};
+pub use bulk::{Bulk, Table};
 pub use cartwheel_wire::store::{DiskPressure, DiskUsage, StoreAge};
 pub use dirty_slice::DirtySlice;
 pub use hint_key::{HintKey, hint_recorded, hint_value};
@@ -139,6 +141,12 @@ pub trait ReplicaStore: Committer {
 
     /// Reads a range, from disk if necessary. The shard's sink gets the result as `RangeLoaded`.
     fn load_range(&self, shard: ShardId, ticket: Ticket, range: Range);
+
+    /// Prepares a table for a cheap [`Bulk::Ingest`], and passes the table to `staged` on any thread. A table that could
+    /// not be prepared can still be ingested. The caller limits its tables in flight.
+    fn stage(&self, table: Table, staged: Box<dyn FnOnce(Table) + Send>) {
+        staged(table);
+    }
 
     /// The last sample of the disk usage, without waiting for the disk. `None` for a store without a disk.
     fn disk_usage(&self) -> Option<DiskUsage> {

@@ -2,8 +2,9 @@
 
 use std::collections::VecDeque;
 
+use cartwheel::store::{Batch, Bulk, Family};
+
 use super::image::{Image, flipped};
-use cartwheel::store::{Batch, Family};
 
 /// A simulated disk. `current` always equals `synced` plus the unsynced batches.
 #[derive(Debug, Default)]
@@ -62,6 +63,15 @@ impl Disk {
 
 fn corrupted(batch: &Batch, family: Family, key: &[u8], at: usize) -> Batch {
     let mut copy = Batch::new();
+    copy.bulk = batch.bulk.clone();
+    if let Some(Bulk::Ingest(table)) = &batch.bulk
+        && let Some((stored, record)) = table
+            .records
+            .iter()
+            .find(|(own, _)| family == Family::Objects && own.as_bytes() == key)
+    {
+        copy.put(family, stored.as_bytes().clone(), flipped(record, at));
+    }
     for entry in batch.entries() {
         let hit = entry.family == family && entry.key == key;
         match &entry.value {

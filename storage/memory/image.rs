@@ -5,8 +5,7 @@ use std::convert::Infallible;
 use std::ops::Bound;
 
 use bytes::{Bytes, BytesMut};
-
-use cartwheel::store::{Batch, Family, Range, RangeRead};
+use cartwheel::store::{Batch, Bulk, Family, Range, RangeRead, StoredKey};
 
 /// The records of all families; cheap enough to clone for a test.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -17,12 +16,33 @@ pub struct Image {
 impl Image {
     /// Applies all changes of a batch, in order.
     pub fn apply(&mut self, batch: &Batch) {
+        if let Some(bulk) = &batch.bulk {
+            self.apply_bulk(bulk);
+        }
         for entry in batch.entries() {
             let family = self.families.entry(entry.family).or_default();
             match &entry.value {
                 Some(value) => family.insert(entry.key.clone(), value.clone()),
                 None => family.remove(&entry.key),
             };
+        }
+    }
+
+    fn apply_bulk(&mut self, bulk: &Bulk) {
+        let records = self.families.entry(Family::Objects).or_default();
+        match bulk {
+            Bulk::Ingest(table) => {
+                records.extend(
+                    table
+                        .records
+                        .iter()
+                        .map(|(key, record)| (key.as_bytes().clone(), record.clone())),
+                );
+            }
+            Bulk::Drop(slice) => {
+                let (from, until) = StoredKey::range_of(*slice);
+                records.retain(|key, _| !(&from..&until).contains(&key));
+            }
         }
     }
 

@@ -6,6 +6,7 @@
 
 mod bad_block;
 mod broken_disk;
+mod bulk;
 mod child;
 mod closing;
 #[path = "../../tests/store/contract/mod.rs"]

@@ -40,6 +40,7 @@ mod salvage;
 mod secure;
 mod standard_streams;
 mod start_and_stop;
+mod streams;
 mod tls_refusals;
 mod tombstones;
 mod transfer;

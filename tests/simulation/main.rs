@@ -3,6 +3,7 @@
 mod absent_owners;
 mod broken_connections;
 mod buckets;
+mod bulk_transfers;
 mod cases;
 mod convergence;
 mod counters;

@@ -63,6 +63,7 @@ fn time_of_copies(rebalance_delay_factor: u32) -> Duration {
             config.ring.partitions = 1;
             config.gossip.round_ms = 200;
             config.repair.rebalance_delay_factor = rebalance_delay_factor;
+            config.repair.slow_request_ms = 1;
         })
         .client("operator", |cluster| async move {
             cluster.until(secs(3)).await;

@@ -23,7 +23,15 @@ enum Shown {
 }
 
 /// Each bug, and what shows it soonest.
-const BUGS: [(PlantedBug, Shown); 102] = [
+const BUGS: [(PlantedBug, Shown); 104] = [
+    (
+        PlantedBug::DropBeforeTheProof,
+        In(cases::bulk_transfers::from_an_owner_with_the_only_copy),
+    ),
+    (
+        PlantedBug::IngestOverNewerWrites,
+        In(cases::bulk_transfers::beside_writes),
+    ),
     (
         PlantedBug::OutliveTheLayout,
         In(cases::slow_exchanges::across_a_cancel),

@@ -44,6 +44,9 @@ macro_rules! with_messages {
                 51 JobsChange => JobsDescription: Client Cold Write Admin;
                 52 UserList => Vec<UserDescription>: Client Cold Read Admin;
                 53 UserChange => Vec<UserDescription>: Client Cold Write Admin;
+                54 SliceRead => SlicePage: Anyone Cold Read Admin;
+                55 SliceLeaves => SliceSums: Client Cold Read Admin;
+                56 SliceWrite => SliceWritten: Client Cold Write Admin;
             }
             nodes {
                 64 ReplicaPut => ReplicaStored: Node Hot Write Peer;

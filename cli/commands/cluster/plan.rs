@@ -2,21 +2,74 @@
 
 use std::time::Duration;
 
-use cartwheel::message::client::{PlanWarning, PlannedLayout};
+use cartwheel::message::client::{JobState, PlanWarning, PlannedLayout};
+use cartwheel_client::{Client, JobKind};
 use indicatif::{DecimalBytes, HumanDuration};
 
+use crate::failure::Failure;
 use crate::output;
+use crate::output::Format;
 
-/// Assumed transfer rate of a node, in bytes per second: `benches/README.md` has the measured rates.
-const COPY_RATE: u64 = 20_000_000;
+/// The rates at which a node receives data, in bytes per second, as `benches/README.md` has measured them.
+const IDLE_RATE: u64 = 100_000_000;
+const LOADED_RATE: u64 = 40_000_000;
 
-/// Under client load, transfers are throttled by about this factor (decision 60).
-const SLOWER_BESIDE_CLIENTS: u64 = 30;
+/// A node that answers this many requests within `LOAD_WINDOW` throttles its transfers.
+const LOAD_REQUESTS: u64 = 10;
+const LOAD_WINDOW: Duration = Duration::from_millis(250);
+const SAMPLES_MAX: usize = 16;
 
-/// Time for the phases of a layout change, with one gossip round per second.
-const PHASES: Duration = Duration::from_secs(10);
+/// The time for the phases of a layout change.
+const PHASES: Duration = Duration::from_secs(1);
 
-pub fn plan_as_text(plan: &PlannedLayout) -> String {
+/// Prints a plan, with an estimate for the present client load and rate limit.
+pub async fn show_plan(
+    client: &Client,
+    plan: &PlannedLayout,
+    format: Option<Format>,
+) -> Result<(), Failure> {
+    let jobs = client.jobs().await.into_iter().flat_map(|node| node.jobs);
+    let rebalance = jobs.into_iter().find(|job| job.kind == JobKind::Rebalance);
+    let rate = if is_under_load(client).await {
+        LOADED_RATE
+    } else {
+        IDLE_RATE
+    };
+    let rate = rebalance
+        .as_ref()
+        .and_then(|job| job.limit)
+        .map_or(rate, |limit| limit.min(rate));
+    output::show(format, plan, |plan| plan_as_text(plan, rate))?;
+    if rebalance.is_some_and(|job| job.state == JobState::Paused) {
+        output::note(
+            "The rebalance is paused: no data moves until `cartwheel jobs resume rebalance`.",
+        );
+    }
+    Ok(())
+}
+
+async fn is_under_load(client: &Client) -> bool {
+    let sample = async || {
+        let counters = client.counters().await.ok()?;
+        Some((
+            counters.node,
+            counters.coordinators.requests.all().answered(),
+        ))
+    };
+    let before = sample().await;
+    tokio::time::sleep(LOAD_WINDOW).await;
+    // Any endpoint may reply, and only the counts of one node can be compared.
+    for _ in 0..SAMPLES_MAX {
+        if let Some(((node, before), (same, after))) = before.zip(sample().await)
+            && node == same
+        {
+            return after >= before + LOAD_REQUESTS;
+        }
+    }
+    true
+}
+
+fn plan_as_text(plan: &PlannedLayout, rate: u64) -> String {
     let PlannedLayout {
         epoch,
         partitions,
@@ -34,21 +87,20 @@ pub fn plan_as_text(plan: &PlannedLayout) -> String {
              keys are lost"
         ));
     }
-    lines.extend(estimate(plan));
+    lines.extend(estimate(plan, rate));
     lines.push(shares(plan));
     lines.extend(plan.warnings.iter().map(|own| warning(own, plan.n)));
     lines.join("\n")
 }
 
 /// Estimates the duration of a rebalance. Nodes transfer in parallel, so the node that gains the most data is slowest.
-fn estimate(plan: &PlannedLayout) -> Option<String> {
+fn estimate(plan: &PlannedLayout, rate: u64) -> Option<String> {
     let bytes = |copies: u32| Some(plan.partition_bytes?.saturating_mul(copies.into()));
     let most = bytes(plan.shares.iter().map(|share| share.gained).max()?)?;
-    let time = HumanDuration(PHASES + Duration::from_secs(most / COPY_RATE));
-    let (all, rate) = (DecimalBytes(bytes(plan.moved)?), COPY_RATE / 1_000_000);
+    let time = HumanDuration(PHASES + Duration::from_secs(most / rate.max(1)));
+    let (all, rate) = (DecimalBytes(bytes(plan.moved)?), DecimalBytes(rate));
     Some(format!(
-        "about {all}, which takes {time} at {rate} MB/s per node; under client load the rebalance may be \
-         {SLOWER_BESIDE_CLIENTS} times slower"
+        "about {all}, which takes {time} at {rate}/s per node"
     ))
 }
 

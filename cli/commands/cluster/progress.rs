@@ -13,7 +13,7 @@ use crate::failure_kind::FailureKind;
 use crate::output;
 
 /// Interval between polls of the cluster.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const LOOK_EVERY: Duration = Duration::from_millis(200);
 
 /// Interval at which unchanged progress is printed again.
 const REPEAT_EVERY: Duration = Duration::from_secs(10);

@@ -11,6 +11,7 @@ mod jobs;
 mod layout;
 mod membership;
 mod replica;
+mod slices;
 mod status;
 mod tombstone;
 mod tree;
@@ -68,6 +69,7 @@ pub fn all() -> Vec<Example> {
     all.extend(layout::examples());
     all.extend(jobs::examples());
     all.extend(users::examples());
+    all.extend(slices::examples());
     all.sort_by_key(|example| example.kind);
     all.extend(errors::examples());
     all

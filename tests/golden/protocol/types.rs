@@ -21,9 +21,10 @@ use cartwheel::message::client::{
     LayoutHistory, LayoutPlan, LayoutStage, List, Listed, Locate, Located, Login, MemberChange,
     MemberDescription, MemberShare, Outcomes, PeerRepair, PeerStatus, PlanWarning, PlannedLayout,
     Put, PutBatch, PutDone, QuorumOptions, RebuildStatus, Repair, RepairDescription, RepairNow,
-    RequestError, Ring, RingDescription, Role, ShardStatus, Sibling, SliceProof, StagedChange,
-    Status, StatusDescription, Tombstone, TombstoneDescription, TombstoneWait, UserChange,
-    UserDescription, UserEdit, UserList,
+    RequestError, Ring, RingDescription, Role, ShardStatus, Sibling, SliceLeaves, SlicePage,
+    SliceProof, SliceRead, SliceSums, SliceWrite, SliceWritten, StagedChange, Status,
+    StatusDescription, Tombstone, TombstoneDescription, TombstoneWait, UserChange, UserDescription,
+    UserEdit, UserList,
 };
 use cartwheel::message::hello::{Hello, PeerKind, RebuildState, VersionRange, Welcome};
 use cartwheel::message::{Kind, TABLE};
@@ -109,6 +110,14 @@ fn structs() -> Vec<(&'static str, Shape)> {
         Welcome
     ];
     shapes.extend(counters());
+    shapes.extend(shapes![
+        SliceLeaves,
+        SlicePage,
+        SliceRead,
+        SliceSums,
+        SliceWrite,
+        SliceWritten
+    ]);
     shapes.extend(shapes![Grant, Login, UserChange, UserDescription, UserList]);
     shapes.push(("Outcomes<T>", shape_of::<Outcomes<Got>>()));
     shapes

@@ -2,6 +2,7 @@
 
 pub mod addresses;
 pub mod blind_puts;
+pub mod bulk_transfers;
 pub mod clocks;
 pub mod corruption;
 pub mod credits;

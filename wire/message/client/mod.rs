@@ -14,6 +14,7 @@ mod jobs;
 mod list;
 mod repair;
 mod reply;
+mod slices;
 mod status;
 mod tombstone;
 mod users;
@@ -37,6 +38,7 @@ pub use jobs::{JobChange, JobDescription, JobKind, JobState, Jobs, JobsChange, J
 pub use list::{List, Listed};
 pub use repair::{PeerRepair, Repair, RepairDescription, RepairNow, SliceProof};
 pub use reply::ClientReply;
+pub use slices::{SliceLeaves, SlicePage, SliceRead, SliceSums, SliceWrite, SliceWritten};
 pub use status::RebuildStatus;
 pub use status::{
     ClockStatus, ExtensionState, ExtensionStatus, Locate, Located, MemberDescription, PeerStatus,

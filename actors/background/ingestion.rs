@@ -1,0 +1,92 @@
+//! The ingestion of streamed or restored records (REPLICATION.md, section 12).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use cartwheel::limits::RANGE_BYTES_MAX;
+use cartwheel::message::client::RequestError;
+use cartwheel::replica::BulkStep;
+use cartwheel::store::{Family, Range, SliceId, Table, successor};
+use cartwheel::transfer::NewTable;
+use tokio::sync::oneshot;
+
+use super::context::NodeContext;
+use super::holds::Hold;
+
+/// Ingestions wait while the store has this many tables in level 0. RocksDB slows all writes at 32 tables of a family,
+/// and ingestions ignore that limit.
+const LEVEL_0_TABLES_MAX: u64 = 26;
+const COMPACTION_POLL: Duration = Duration::from_millis(20);
+
+impl NodeContext {
+    pub(super) async fn wait_for_compactions(&self) {
+        while self
+            .store
+            .upgrade()
+            .is_some_and(|store| store.stats().level_files[0] >= LEVEL_0_TABLES_MAX)
+        {
+            tokio::time::sleep(COMPACTION_POLL).await;
+        }
+    }
+
+    /// Stores the records whose keys have no local record, durably. Returns their number.
+    pub(super) async fn ingest(
+        &self,
+        slice: SliceId,
+        mut records: NewTable,
+    ) -> Result<u32, RequestError> {
+        let Some((mut from, until)) = records.range() else {
+            return Ok(0);
+        };
+        let hold = Hold::take(self, slice, (from.clone(), until.clone())).await?;
+        loop {
+            let range = Range {
+                family: Family::Objects,
+                from,
+                until: until.clone(),
+                entries_max: usize::MAX,
+                bytes_max: RANGE_BYTES_MAX,
+            };
+            let local = self.reader.read(range).await?;
+            records.leave_out(&local.entries);
+            match local.entries.last() {
+                Some((last, _)) if !local.whole => from = successor(last),
+                _ => break,
+            }
+        }
+        let read = self
+            .shards
+            .read_slices(&[slice])
+            .await?
+            .into_iter()
+            .flat_map(|read| read.slices)
+            .next();
+        let (clock, ring) = (
+            read.map(|(.., clock)| clock).unwrap_or_default(),
+            self.ring(),
+        );
+        let table = records.finish(&clock, |key| {
+            ring.bucket_of(key.bucket())
+                .is_some_and(|bucket| bucket.n == slice.n)
+        });
+        let stored = u32::try_from(table.records.len()).unwrap_or(u32::MAX);
+        if stored > 0 {
+            hold.execute(BulkStep::Ingest(Arc::new(self.stage(table).await?)))
+                .await?;
+        }
+        Ok(stored)
+    }
+
+    async fn stage(&self, table: Table) -> Result<Table, RequestError> {
+        let (sender, staged) = oneshot::channel();
+        if let Some(store) = self.store.upgrade() {
+            // The job may have stopped waiting.
+            store.stage(table, Box::new(|table| _ = sender.send(table)));
+        } else {
+            drop(sender);
+        }
+        staged
+            .await
+            .map_err(|_| RequestError::Restarted { node: self.node })
+    }
+}

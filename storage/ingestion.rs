@@ -1,0 +1,113 @@
+//! The ingestion of a table file, made atomic with the batch of its Merkle leaves (decision 79).
+//!
+//! RocksDB makes an ingested file durable at once, before the leaves are in the log. A marker file names the partition
+//! until the leaves are synced, and a store that opens with a marker recounts the leaves of that partition.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use cartwheel::key::PartitionId;
+use cartwheel::store::{Bulk, Family, StoreError, StoreOperation, Table};
+use rocksdb::{ColumnFamily, DB, IngestExternalFileOptions, SstFileWriter};
+
+use crate::tuning;
+
+/// The names of staged files and markers begin with these, and go on with `PARTITION-NUMBER`.
+const STAGED: &str = "cartwheel.staged-";
+pub(crate) const MARKER: &str = "cartwheel.ingesting-";
+
+/// A table file and its marker. Both are removed when this is dropped, unless the leaves may be missing.
+pub(crate) struct StagedFile {
+    path: PathBuf,
+    marker: PathBuf,
+    lacks_leaves: AtomicBool,
+}
+
+impl StagedFile {
+    /// Writes and syncs the file of a table. `number` must be new: a file of the same name may be linked to a live table.
+    pub(crate) fn write(directory: &Path, table: &Table, number: u64) -> io::Result<Self> {
+        let partition = table
+            .records
+            .first()
+            .map_or(0, |(key, _)| key.slice().partition.0);
+        let [path, marker] =
+            [STAGED, MARKER].map(|prefix| directory.join(format!("{prefix}{partition}-{number}")));
+        let staged = Self {
+            path,
+            marker,
+            lacks_leaves: AtomicBool::new(false),
+        };
+        File::create(&staged.marker)?;
+        staged.fill(table).map_err(io::Error::other)?;
+        File::open(directory)?.sync_all()?;
+        Ok(staged)
+    }
+
+    fn fill(&self, table: &Table) -> Result<(), rocksdb::Error> {
+        let options = tuning::table_file();
+        let mut writer = SstFileWriter::create(&options);
+        writer.open(&self.path)?;
+        table
+            .records
+            .iter()
+            .try_for_each(|(key, record)| writer.put(key.as_bytes(), record))?;
+        writer.finish()
+    }
+
+    pub(crate) fn of(bulk: &Bulk) -> Option<&Self> {
+        match bulk {
+            Bulk::Ingest(table) => table.file.as_ref()?.downcast_ref(),
+            Bulk::Drop(_) => None,
+        }
+    }
+
+    /// Links the file into the database. Returns false if RocksDB refuses: the records then have to go through the log.
+    pub(crate) fn ingest(&self, db: &DB, family: &ColumnFamily) -> bool {
+        let mut options = IngestExternalFileOptions::default();
+        options.set_move_files(true);
+        // A flush in an ingestion would stop all writes.
+        options.set_allow_blocking_flush(false);
+
+        self.lacks_leaves.store(true, Ordering::SeqCst);
+        let ingested = db.ingest_external_file_cf_opts(family, &options, vec![&self.path]);
+        ingested
+            .inspect_err(|error| tracing::debug!(%error, "a table was not ingested"))
+            .is_ok()
+    }
+
+    pub(crate) fn leaves_are_synced(&self) {
+        self.lacks_leaves.store(false, Ordering::SeqCst);
+    }
+}
+
+impl Drop for StagedFile {
+    fn drop(&mut self) {
+        // An ingestion has moved the file. The next opening removes whatever remains.
+        let _ = fs::remove_file(&self.path);
+        if !self.lacks_leaves.load(Ordering::SeqCst) {
+            let _ = fs::remove_file(&self.marker);
+        }
+    }
+}
+
+/// Removes the staged files of a store that is not open yet, which frees space for the opening.
+pub(crate) fn remove_staged(directory: &Path) -> io::Result<()> {
+    named(directory, STAGED)?
+        .iter()
+        .try_for_each(|(path, _)| fs::remove_file(path))
+}
+
+/// The files whose names begin with `prefix`, each with the rest of its name.
+pub(crate) fn named(directory: &Path, prefix: &str) -> io::Result<Vec<(PathBuf, String)>> {
+    let files = fs::read_dir(directory)?.flatten();
+    let named = |file: fs::DirEntry| {
+        Some((
+            file.path(),
+            file.file_name().to_str()?.strip_prefix(prefix)?.to_owned(),
+        ))
+    };
+    Ok(files.filter_map(named).collect())
+}

@@ -1,0 +1,142 @@
+//! Ingested tables and dropped slices.
+
+use std::fs::{self, File};
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::mpsc::sync_channel;
+use std::thread::park_timeout;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use cartwheel::key::{BucketId, KeyHash, PartitionId};
+use cartwheel::merkle::Sum;
+use cartwheel::store::{Batch, Bulk, Durability, Family, SliceId, StoredKey, Table};
+use cartwheel::version::Record;
+use tempfile::TempDir;
+
+use crate::contract::{Shard, Subject};
+use crate::rocks::Rocks;
+
+const RECORDS: u64 = 4000;
+
+fn slice(n: u8) -> SliceId {
+    SliceId {
+        partition: PartitionId(0),
+        n,
+    }
+}
+
+/// Long random keys make the table large.
+fn table(n: u8) -> Table {
+    let key = |number| {
+        StoredKey::new(
+            slice(n),
+            KeyHash(number * 2),
+            BucketId(0),
+            &rand::random::<[u8; 500]>(),
+        )
+    };
+    Table {
+        records: (0..RECORDS)
+            .map(|number| (key(number), Record::new().encode()))
+            .collect(),
+        file: None,
+    }
+}
+
+fn commit(store: &Rocks, bulk: Bulk) {
+    let mut batch = Batch::new();
+    batch.bulk = Some(bulk);
+    Shard::attach(store, 0, 1).commit(batch, Durability::Synced);
+}
+
+fn ingest(store: &Rocks, table: Table) {
+    let (sender, staged) = sync_channel(1);
+    store
+        .store()
+        .stage(table, Box::new(move |table| sender.send(table).unwrap()));
+    commit(store, Bulk::Ingest(Arc::new(staged.recv().unwrap())));
+}
+
+fn entries(store: &Rocks, family: Family) -> Vec<(Bytes, Bytes)> {
+    store
+        .store()
+        .scan(family, b"", b"\xfe", usize::MAX)
+        .unwrap()
+}
+
+fn bytes_of(path: &Path, extension: &str) -> u64 {
+    let files = fs::read_dir(path).unwrap().flatten();
+    let files = files.filter(|file| file.path().extension().is_some_and(|own| own == extension));
+    files
+        .filter_map(|file| Some(file.metadata().ok()?.len()))
+        .sum()
+}
+
+#[test]
+fn a_table_bypasses_the_log_also_around_an_unflushed_record_and_survives_a_kill() {
+    let directory = TempDir::new().unwrap();
+    let store = Rocks::at(directory.path());
+    let between = StoredKey::new(slice(3), KeyHash(101), BucketId(0), b"local");
+    let mut batch = Batch::new();
+    batch.put(
+        Family::Objects,
+        between.as_bytes().clone(),
+        Record::new().encode(),
+    );
+    Shard::attach(&store, 0, 1).commit(batch, Durability::Synced);
+    // The staging waits only briefly for the flush, which may take longer on a busy machine.
+    let (sender, staged) = sync_channel(1);
+    store
+        .store()
+        .stage(table(3), Box::new(move |table| sender.send(table).unwrap()));
+    let (table, began) = (staged.recv().unwrap(), Instant::now());
+    while store.store().stats().level_files[0] == 0 {
+        assert!(
+            began.elapsed() < Duration::from_secs(60),
+            "the record was not flushed"
+        );
+        park_timeout(Duration::from_millis(10));
+    }
+    commit(&store, Bulk::Ingest(Arc::new(table)));
+    assert!(bytes_of(directory.path(), "log") < 100_000);
+    assert_eq!(
+        entries(&store.killed(), Family::Objects).len() as u64,
+        RECORDS + 1
+    );
+}
+
+#[test]
+fn a_crash_between_a_table_and_its_leaves_makes_the_store_recount_the_partition() {
+    let directory = TempDir::new().unwrap();
+    ingest(&Rocks::at(directory.path()), table(3));
+    assert_eq!(entries(&Rocks::at(directory.path()), Family::Trees), []);
+    let marker = directory.path().join("cartwheel.ingesting-0-7");
+    File::create(&marker).unwrap();
+    let leaves = entries(&Rocks::at(directory.path()), Family::Trees);
+    let counts = leaves
+        .iter()
+        .map(|(_, sum)| u64::from(Sum::from_bytes(sum).unwrap().records));
+    assert_eq!(counts.sum::<u64>(), RECORDS);
+    assert!(!marker.exists());
+}
+
+#[test]
+fn the_space_of_a_dropped_slice_returns_also_after_a_restart() {
+    let directory = TempDir::new().unwrap();
+    let store = Rocks::at(directory.path());
+    (2..=3).for_each(|n| ingest(&store, table(n)));
+    let before = bytes_of(directory.path(), "sst");
+    commit(&store, Bulk::Drop(slice(2)));
+    drop(store);
+    let (store, began) = (Rocks::at(directory.path()), Instant::now());
+    while bytes_of(directory.path(), "sst") > before * 6 / 10 {
+        assert!(
+            began.elapsed() < Duration::from_secs(120),
+            "the space has not returned"
+        );
+        park_timeout(Duration::from_millis(200));
+    }
+    let left = entries(&store, Family::Objects);
+    assert!(left.len() as u64 == RECORDS && left.iter().all(|(key, _)| key[2] == 3));
+}
