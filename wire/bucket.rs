@@ -8,7 +8,7 @@ use crate::message::client::{QuorumOptions, RequestError};
 use crate::quorum::{Quorum, QuorumKind, majority};
 use crate::version::ConflictRule;
 
-/// The policy of one bucket. Its n, conflict rule and durability never change.
+/// The policy of one bucket. Its n, conflict rule, durability, type and order never change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Bucket {
@@ -41,6 +41,32 @@ pub struct Bucket {
     pub value_len_max: u32,
     /// The most siblings a put may leave.
     pub siblings_max: u32,
+    /// The time to live of a write that sets none, in milliseconds; zero for no expiry.
+    pub ttl_ms: u64,
+    /// Whether the bucket keeps an index of its keys, and so lists them by prefix or range.
+    pub ordered: bool,
+    /// The type of the values.
+    pub value_type: ValueType,
+}
+
+/// What the keys of a bucket hold.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "lowercase")]
+pub enum ValueType {
+    /// Opaque bytes.
+    #[default]
+    Bytes,
+    /// An observed-remove set of byte strings, with at most `siblings_max` elements.
+    Set,
+    /// A signed 64-bit counter.
+    Counter,
+}
+
+impl std::fmt::Display for ValueType {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.write_str(match self { Self::Bytes => "bytes", Self::Set => "set", Self::Counter => "counter" })
+    }
 }
 
 /// The durability of a bucket's acknowledged writes.
@@ -81,7 +107,7 @@ impl Bucket {
             durability: BucketDurability::Synced,
             key_len_max: limits::KEY_LEN_MAX,
             value_len_max: limits::VALUE_LEN_MAX,
-            siblings_max: limits::SIBLINGS_MAX,
+            siblings_max: limits::SIBLINGS_MAX, ttl_ms: 0, ordered: false, value_type: ValueType::Bytes,
         }
     }
 
@@ -105,6 +131,9 @@ impl Bucket {
             return Err(BucketError::N { n, most });
         }
         self.check_quorum()?;
+if self.value_type != ValueType::Bytes && self.conflict != ConflictRule::Siblings {
+    return Err(BucketError::Conflict { value_type: self.value_type });
+}
         check_range("key_len_max", self.key_len_max, limits::KEY_LEN_CEILING)?;
         check_range(
             "value_len_max",
@@ -218,6 +247,9 @@ pub enum BucketError {
         wanted: u8,
         n: u8,
     },
+/// A set or a counter merges by itself, and has no other conflict rule.
+#[error("a bucket of type {value_type} merges concurrent writes by itself: leave conflict at siblings")]
+Conflict { value_type: ValueType },
     /// A limit of the bucket is over the largest allowed value.
     #[error("{name} = {value} is outside 1 to {limit}")]
     Limit {

@@ -218,11 +218,23 @@ pub enum PlantedBug {
     IngestOverNewerWrites = 103,
     /// A former owner drops a slice whose records the owners' clocks don't cover.
     DropBeforeTheProof = 104,
+    /// A bucket that is created again gets the id of the deleted bucket.
+    TakeInADeletedBucket = 120,
+    /// Expiry removes all versions of a record, also those without an expiry.
+    ExpireConcurrentWrites = 121,
+    /// An index entry is written with a later batch than its record.
+    IndexOutsideTheBatch = 122,
+    /// Every owner decides conditional writes.
+    DecideAnywhere = 123,
+    /// A remove covers later dots of the origins that it has observed.
+    RemoveUnobservedAdds = 124,
+    /// The versions of old origins are folded without their totals.
+    LoseFoldedIncrements = 125,
 }
 
 impl PlantedBug {
     /// Every bug with its name.
-    pub const ALL: [(&'static str, Self); 104] = [
+    pub const ALL: [(&'static str, Self); 110] = [
         ("acknowledge-before-write", Self::AcknowledgeBeforeWrite),
         ("skip-the-overlay", Self::SkipTheOverlay),
         ("reuse-an-origin", Self::ReuseAnOrigin),
@@ -336,6 +348,12 @@ impl PlantedBug {
         ("outlive-the-layout", Self::OutliveTheLayout),
         ("ingest-over-newer-writes", Self::IngestOverNewerWrites),
         ("drop-before-the-proof", Self::DropBeforeTheProof),
+        ("take-in-a-deleted-bucket", Self::TakeInADeletedBucket),
+        ("expire-concurrent-writes", Self::ExpireConcurrentWrites),
+        ("index-outside-the-batch", Self::IndexOutsideTheBatch),
+        ("decide-anywhere", Self::DecideAnywhere),
+        ("remove-unobserved-adds", Self::RemoveUnobservedAdds),
+        ("lose-folded-increments", Self::LoseFoldedIncrements),
     ];
 
     /// The bug with this name.

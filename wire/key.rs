@@ -15,6 +15,27 @@ use crate::node::ShardId;
 #[serde(transparent)]
 pub struct BucketId(pub u32);
 
+/// The top four bits of the id of an ordered bucket.
+const ORDERED_TAG: u32 = 0xA;
+
+impl BucketId {
+    /// Whether the bucket keeps an index of its keys. The id says so, because a replica knows only a record's key.
+    pub fn is_ordered(self) -> bool {
+        self.0 >> 28 == ORDERED_TAG
+    }
+
+    /// The bucket's bit in a Merkle leaf's set of buckets. Buckets share a bit only if there are more than 32.
+    pub fn bit(self) -> u32 {
+        1 << (self.0 % u32::BITS)
+    }
+
+    /// An id from random bits, with this order and the bit at this position.
+    pub fn drawn(random: u32, is_ordered: bool, position: u32) -> Self {
+        let tag = if is_ordered { ORDERED_TAG } else { 0x1 };
+        Self(tag << 28 | random & 0x0fff_ffe0 | (position % u32::BITS))
+    }
+}
+
 /// Position of a key in the hash space.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct KeyHash(pub u64);

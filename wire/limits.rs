@@ -283,6 +283,13 @@ pub const UNKNOWN_BUCKET_REQUEST_LEN: usize = 1024;
 /// The most buckets of a cluster: every node keeps them all in memory.
 pub const BUCKETS_MAX: usize = 1024;
 
+/// The most ids of deleted buckets that the metadata keeps, at five bytes each. A node that is down during more deletions
+/// than this has to start with an empty directory.
+pub const DELETED_BUCKETS_MAX: usize = 16 * 1024;
+
+/// A counter's record has one version for each origin that has incremented it. Beyond this many, an owner folds them.
+pub const COUNTER_VERSIONS_MAX: usize = 12;
+
 /// The most users. Every node holds all users, and they travel with each layout.
 pub const USERS_MAX: usize = 256;
 

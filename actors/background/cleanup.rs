@@ -174,8 +174,7 @@ impl NodeContext {
                 from,
                 until: until.clone(),
                 entries_max: usize::MAX,
-                bytes_max: page_bytes(permit.grant),
-            };
+                bytes_max: page_bytes(permit.grant), is_reversed: false };
             let read = self.reader.read(range).await?;
             let records = read
                 .entries
@@ -232,8 +231,7 @@ impl NodeContext {
                 from,
                 until: until.clone(),
                 entries_max: size.into(),
-                bytes_max: RANGE_BYTES_MAX,
-            });
+                bytes_max: RANGE_BYTES_MAX, is_reversed: false });
             let entries = read.await?.entries;
             let Some((last, _)) = entries.last() else {
                 return Ok(all);

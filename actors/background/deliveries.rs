@@ -134,6 +134,5 @@ fn range(owner: NodeId, after: &Bytes, entries_max: usize) -> Range {
         from: first.max(successor(after)),
         until,
         entries_max,
-        bytes_max: RANGE_BYTES_MAX,
-    }
+        bytes_max: RANGE_BYTES_MAX, is_reversed: false }
 }

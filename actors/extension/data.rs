@@ -87,8 +87,7 @@ impl Data {
             context,
             request: self.request_id(),
             attributes: None,
-            options: QuorumOptions::default(),
-        })
+            options: QuorumOptions::default(), ttl_ms: None, condition: None, update: None })
         .await
     }
 
@@ -105,8 +104,7 @@ impl Data {
             key,
             context,
             request: self.request_id(),
-            options: QuorumOptions::default(),
-        })
+            options: QuorumOptions::default(), condition: None })
         .await
     }
 

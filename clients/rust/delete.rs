@@ -58,8 +58,7 @@ impl Delete {
             context: self.context.to_bytes(),
             request: self.target.new_request_id(),
             options: self.options,
-            issued: exchange.clock().issue(),
-        };
+            issued: exchange.clock().issue(), condition: None };
         if let Some(given) = self.request_id {
             message.request = write_id::of_delete(given, &message);
         }

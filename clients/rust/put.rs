@@ -107,8 +107,7 @@ impl Put {
             request: self.target.new_request_id(),
             attributes: boxed(self.attributes),
             options: self.options,
-            issued: exchange.clock().issue(),
-        };
+            issued: exchange.clock().issue(), ttl_ms: None, condition: None, update: None };
         if let Some(given) = self.request_id {
             message.request = write_id::of_put(given, &message);
         }

@@ -68,8 +68,7 @@ async fn put(mut call: Call<'_>) -> Result<Response, Problem> {
         value: call.bytes(VALUE_LEN_CEILING as usize).await?,
         request: RequestId(rand::random()),
         options: query.options().for_write(),
-        issued: Some(issue(&call)),
-    };
+        issued: Some(issue(&call)), ttl_ms: None, condition: None, update: None };
     let given = given_id(&call)?;
     put.request = given.map_or(put.request, |given| write_id::of_put(given, &put));
     write(
@@ -90,8 +89,7 @@ async fn delete(call: Call<'_>) -> Result<Response, Problem> {
         context: context_of(&call)?,
         request: RequestId(rand::random()),
         options: query.options().for_write(),
-        issued: Some(issue(&call)),
-    };
+        issued: Some(issue(&call)), condition: None };
     let given = given_id(&call)?;
     delete.request = given.map_or(delete.request, |given| write_id::of_delete(given, &delete));
     write(

@@ -226,8 +226,7 @@ impl<C> Coordinator<C> {
             value: Some((put.value.clone(), put.attributes.clone())),
             siblings_max: target.bucket.siblings_max,
             key_exists: false,
-            now: wall,
-        })
+            now: wall, terms: None })
     }
 
     fn delete(
@@ -248,8 +247,7 @@ impl<C> Coordinator<C> {
             value: None,
             siblings_max: target.bucket.siblings_max,
             key_exists: false,
-            now: wall,
-        })
+            now: wall, terms: None })
     }
 
     fn open(&self, context: &[u8], target: &Target) -> Result<Context, RequestError> {

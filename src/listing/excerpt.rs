@@ -40,8 +40,7 @@ impl Excerpt {
             from,
             until,
             entries_max: RANGE_ENTRIES_MAX,
-            bytes_max: RANGE_BYTES_MAX,
-        }
+            bytes_max: RANGE_BYTES_MAX, is_reversed: false }
     }
 
     /// The reply for the entries read.

@@ -37,8 +37,7 @@ impl LeafLoad {
             from: successor(&self.after),
             until: LeafKey::end(),
             entries_max: usize::MAX,
-            bytes_max: LEAF_LOAD_BYTES_MAX,
-        }
+            bytes_max: LEAF_LOAD_BYTES_MAX, is_reversed: false }
     }
 
     /// Adds the leaves of one range read. Returns the trees after the last range. Unreadable leaves get unknown sums.

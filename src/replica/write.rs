@@ -291,8 +291,7 @@ mod tests {
             value: Some((Bytes::from_static(b"value"), None)),
             siblings_max: 100,
             key_exists: false,
-            now: WallTime(now),
-        }
+            now: WallTime(now), terms: None }
     }
 
     fn applied(existing: Record, write: &ClientWrite, dot: Dot) -> Written {

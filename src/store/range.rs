@@ -69,8 +69,7 @@ mod tests {
             from: Bytes::new(),
             until: Bytes::new(),
             entries_max,
-            bytes_max,
-        };
+            bytes_max, is_reversed: false };
         let mut taken = 0;
         let entry = || Ok::<_, ()>((Bytes::from_static(b"key"), Bytes::from_static(b"a value")));
         let entries = (0..available).map(|_| {
@@ -118,8 +117,7 @@ mod tests {
                 from: Bytes::new(),
                 until: Bytes::new(),
                 entries_max: 9,
-                bytes_max: 9,
-            },
+                bytes_max: 9, is_reversed: false },
             [Ok((Bytes::new(), Bytes::new())), Err("a bad block")],
         );
         assert_eq!(range.read(entries), Err("a bad block"));

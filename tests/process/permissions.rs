@@ -83,16 +83,14 @@ fn body_of(name: &str) -> Bytes {
         request,
         attributes: None,
         options,
-        issued,
-    };
+        issued, ttl_ms: None, condition: None, update: None };
     let delete = Delete {
         bucket: bucket(),
         key: key(),
         context: context(),
         request,
         options,
-        issued,
-    };
+        issued, condition: None };
     match name {
         "Get" => encode(&get),
         "Put" => encode(&put),

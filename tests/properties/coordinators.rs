@@ -91,8 +91,7 @@ pub fn put() -> KeyRequest {
         context: Bytes::new(),
         request: RequestId::new(1),
         attributes: None,
-        options: QuorumOptions::default(),
-    })
+        options: QuorumOptions::default(), ttl_ms: None, condition: None, update: None })
 }
 
 pub fn get() -> KeyRequest {

@@ -27,8 +27,7 @@ fn delete_without_context() -> KeyRequest {
         key: KEY,
         context: bytes::Bytes::new(),
         request: RequestId::new(1),
-        options: QuorumOptions::default(),
-    })
+        options: QuorumOptions::default(), condition: None })
 }
 
 /// The operation of the first command for the local replica.

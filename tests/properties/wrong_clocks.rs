@@ -93,8 +93,7 @@ fn delete() -> KeyRequest {
         key: KEY,
         context: seen.seal(&secret(), bucket, &KEY),
         request: RequestId::new(1),
-        options: QuorumOptions::default(),
-    })
+        options: QuorumOptions::default(), condition: None })
 }
 
 #[test]

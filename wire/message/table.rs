@@ -22,6 +22,7 @@ macro_rules! with_messages {
                 20 GetBatch => Outcomes<Got>: Client Batch Read Read;
                 21 PutBatch => Outcomes<PutDone>: Client Batch Write Write;
                 22 DeleteBatch => Outcomes<Deleted>: Client Batch Write Write;
+                23 Scan => Scanned: Client Cold Read Read;
                 32 BucketCreate => BucketDescription: Client Cold Write Admin;
                 33 BucketList => Vec<BucketDescription>: Client Cold Read Monitor;
                 34 Status => StatusDescription: Anyone Cold Read Monitor;
@@ -47,6 +48,8 @@ macro_rules! with_messages {
                 54 SliceRead => SlicePage: Anyone Cold Read Admin;
                 55 SliceLeaves => SliceSums: Client Cold Read Admin;
                 56 SliceWrite => SliceWritten: Client Cold Write Admin;
+                62 BucketChange => Vec<BucketDescription>: Client Cold Write Admin;
+                63 BucketSizes => Vec<BucketSize>: Client Cold Read Monitor;
             }
             nodes {
                 64 ReplicaPut => ReplicaStored: Node Hot Write Peer;
@@ -58,6 +61,7 @@ macro_rules! with_messages {
                 70 TreeChildren => TreeChildrenRead: Node Cold Read Peer;
                 71 RecordsPull => RecordsPulled: Node Cold Read Peer;
                 72 SliceClocksQuery => SliceClocksRead: Node Cold Read Peer;
+                73 ReplicaScan => ReplicaScanned: Node Cold Read Peer;
                 83 ClockQuery => ClockReading: Node Cold Read Peer;
                 84 MembersPull => MembersPulled: Node Cold Read Peer;
                 85 MembersPush => (): Node Cold Write Peer;

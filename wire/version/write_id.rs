@@ -14,6 +14,7 @@ pub fn of_put(given: RequestId, put: &Put) -> RequestId {
     let mut parts = vec![put.bucket.as_bytes(), &put.key, &put.context, &put.value];
     let attributes = put.attributes.as_deref();
     parts.extend(attributes.into_iter().flat_map(texts));
+if put.update == Some(Update::Remove) { parts.push(b"remove"); }
     hashed(given, &parts)
 }
 
@@ -61,8 +62,7 @@ mod tests {
             context: Bytes::new(),
             request: GIVEN,
             attributes: None,
-            options: QuorumOptions::default(),
-        }
+            options: QuorumOptions::default(), ttl_ms: None, condition: None, update: None }
     }
 
     #[test]

@@ -65,8 +65,7 @@ impl DeleteItem {
             context: self.context.to_bytes(),
             request: target.new_request_id(),
             issued: target.exchange().clock().issue(),
-            options,
-        };
+            options, condition: None };
         if let Some(given) = self.request_id {
             message.request = write_id::of_delete(given, &message);
         }

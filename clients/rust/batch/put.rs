@@ -86,8 +86,7 @@ impl PutItem {
             request: target.new_request_id(),
             issued: target.exchange().clock().issue(),
             attributes: boxed(self.attributes),
-            options,
-        };
+            options, ttl_ms: None, condition: None, update: None };
         if let Some(given) = self.request_id {
             message.request = write_id::of_put(given, &message);
         }

@@ -189,8 +189,7 @@ fn put() -> Put {
         context: Bytes::new(),
         request: RequestId::new(0x0011_2233_4455_6677_8899_aabb_ccdd_eeff),
         attributes: None,
-        options: QuorumOptions::default(),
-    }
+        options: QuorumOptions::default(), ttl_ms: None, condition: None, update: None }
 }
 
 fn put_with_attributes() -> Put {
@@ -222,8 +221,7 @@ fn delete() -> Delete {
         key: key(),
         context: context(),
         request: RequestId::new(1),
-        options: QuorumOptions::default(),
-    }
+        options: QuorumOptions::default(), condition: None }
 }
 
 fn deleted() -> Deleted {

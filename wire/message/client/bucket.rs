@@ -3,6 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use crate::bucket::Bucket;
+use crate::key::BucketId;
+use crate::quorum::QuorumKind;
 
 /// Creates a bucket; every member has to be up.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,4 +21,74 @@ pub struct BucketList {}
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BucketDescription {
     pub bucket: Bucket,
+}
+
+/// Updates, truncates or deletes a bucket; a majority of the members has to be up.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct BucketChange {
+    pub name: String,
+    /// The id that the sender has seen. With an id, a repeated request never changes a later bucket of the same name.
+    #[serde(default)]
+    pub id: Option<BucketId>,
+    pub change: BucketEdit,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub enum BucketEdit {
+    Update(BucketUpdate),
+    /// Deletes all keys: the bucket gets a new id, and keeps its policy.
+    Truncate,
+    Delete,
+}
+
+/// The new values of the fields of [`Bucket`] that may change; `None` keeps a field.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(default, deny_unknown_fields)]
+pub struct BucketUpdate {
+    pub r: Option<QuorumKind>,
+    pub w: Option<QuorumKind>,
+    pub pr: Option<u8>,
+    pub pw: Option<u8>,
+    pub dw: Option<u8>,
+    pub strict: Option<bool>,
+    pub key_len_max: Option<u32>,
+    pub value_len_max: Option<u32>,
+    pub siblings_max: Option<u32>,
+    pub ttl_ms: Option<u64>,
+}
+
+impl BucketUpdate {
+    /// The updated policy, which is not checked yet.
+    pub fn applied_to(self, bucket: &Bucket) -> Bucket {
+        Bucket {
+r: self.r.unwrap_or(bucket.r),
+w: self.w.unwrap_or(bucket.w),
+pr: self.pr.unwrap_or(bucket.pr),
+pw: self.pw.unwrap_or(bucket.pw),
+dw: self.dw.unwrap_or(bucket.dw),
+strict: self.strict.unwrap_or(bucket.strict),
+key_len_max: self.key_len_max.unwrap_or(bucket.key_len_max),
+value_len_max: self.value_len_max.unwrap_or(bucket.value_len_max),
+siblings_max: self.siblings_max.unwrap_or(bucket.siblings_max),
+ttl_ms: self.ttl_ms.unwrap_or(bucket.ttl_ms),
+..bucket.clone()
+        }.resolved()
+    }
+}
+
+/// Requests estimates of the sizes of all buckets, from a sample of one node's records.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BucketSizes {}
+
+/// The estimated size of one copy of a bucket, without tombstones.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct BucketSize {
+    pub name: String,
+    pub keys: u64,
+    /// The bytes of keys and values.
+    pub bytes: u64,
 }

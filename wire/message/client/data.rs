@@ -75,7 +75,8 @@ pub struct Sibling {
     pub attributes: Option<Box<Attributes>>,
 }
 
-/// The values of a key: none if the key does not exist, several if the key has siblings.
+/// The values of a key: none if the key does not exist, several if the key has siblings. The values of a set are its
+/// elements in byte order, and the one value of a counter is its total as decimal text.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(remote = "Self")]
 pub struct Got {
@@ -107,6 +108,36 @@ pub struct Put {
     /// The client's timestamp for this write and its retries. With `None`, the coordinator stamps the write on arrival.
     #[serde(default)]
     pub issued: Option<Issued>,
+    /// The time to live in milliseconds. `None` is the bucket's default, and zero is no expiry.
+    #[serde(default)]
+    pub ttl_ms: Option<u64>,
+    /// The condition without which nothing is written.
+    #[serde(default)]
+    pub condition: Option<Condition>,
+    /// The operation on a set or a counter; `None` in other buckets.
+    #[serde(default)]
+    pub update: Option<Update>,
+}
+
+/// The condition of a write. One owner decides for a key, so in a healthy cluster one of many racing writes wins. Across
+/// a network partition two writes may win: a condition is no lock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Condition {
+    /// The key has no value.
+    Absent,
+    /// The key has a value, and the write's context covers all its values.
+    Unchanged,
+}
+
+/// An operation on a set or a counter, which needs no context.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Update {
+    /// Adds the put's value to a set.
+    Add,
+    /// Removes the put's value from a set. A concurrent add wins.
+    Remove,
+    /// Adds a number to a counter. An increment that may have been applied is never applied again.
+    Increment(i64),
 }
 
 /// The reply to a successful put.
@@ -134,6 +165,9 @@ pub struct Delete {
     /// The client's timestamp for this delete and its retries. With `None`, the coordinator stamps it on arrival.
     #[serde(default)]
     pub issued: Option<Issued>,
+    /// The condition without which nothing is deleted.
+    #[serde(default)]
+    pub condition: Option<Condition>,
 }
 
 /// The reply to a successful delete.

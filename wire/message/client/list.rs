@@ -28,4 +28,37 @@ pub struct Listed {
     pub incomplete: Vec<u16>,
 }
 
-extensible!(List, Listed);
+/// Requests the next keys of an ordered bucket in byte order. A key must meet `prefix`, `start` and `end` together.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
+pub struct Scan {
+    pub bucket: String,
+    pub prefix: Bytes,
+    /// The least key; empty for no bound.
+    pub start: Bytes,
+    /// The key before which the range ends; empty for no bound.
+    pub end: Bytes,
+    /// True to begin with the greatest key.
+    pub reverse: bool,
+    /// Keys that contain this after the prefix are listed once, as their common prefix up to and with the delimiter.
+    pub delimiter: Bytes,
+    /// The cursor from the previous page of the same scan; empty for the first page.
+    pub cursor: Bytes,
+    /// Maximum number of keys and common prefixes together.
+    pub limit: u32,
+}
+
+/// One page of a scan. A key that exists throughout the scan is listed exactly once.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
+pub struct Scanned {
+    pub keys: Vec<Bytes>,
+    /// The common prefixes, if the scan has a delimiter.
+    pub prefixes: Vec<Bytes>,
+    /// The cursor of the next page; empty if this page is the last.
+    pub next: Bytes,
+    /// Partitions for which fewer than r owners replied.
+    pub incomplete: Vec<u16>,
+}
+
+extensible!(List, Listed, Scan, Scanned);

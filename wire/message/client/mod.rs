@@ -19,14 +19,14 @@ mod status;
 mod tombstone;
 mod users;
 
-pub use bucket::{BucketCreate, BucketDescription, BucketList};
+pub use bucket::{BucketChange, BucketCreate, BucketDescription, BucketEdit, BucketList, BucketSize, BucketSizes, BucketUpdate};
 pub use cluster::{
     Cluster, ClusterDescription, ClusterMember, LayoutCancel, LayoutCommit, LayoutHistory,
     LayoutPlan, LayoutStage, MemberChange, MemberShare, PlanWarning, PlannedLayout, StagedChange,
 };
 pub use counters::{Counters, CountersDescription};
 pub use data::{
-    CountedBatch, Delete, DeleteBatch, Deleted, Get, GetBatch, Got, Outcomes, Put, PutBatch,
+    Condition, CountedBatch, Update, Delete, DeleteBatch, Deleted, Get, GetBatch, Got, Outcomes, Put, PutBatch,
     PutDone, QuorumOptions, Sibling,
 };
 pub use error::RequestError;
@@ -35,7 +35,7 @@ pub use explain::{Explain, ExplainEvent, ExplainStep};
 pub use founding::{Founding, FoundingDescription};
 pub use hints::{Hints, HintsDescription, HintsForOwner};
 pub use jobs::{JobChange, JobDescription, JobKind, JobState, Jobs, JobsChange, JobsDescription};
-pub use list::{List, Listed};
+pub use list::{List, Listed, Scan, Scanned};
 pub use repair::{PeerRepair, Repair, RepairDescription, RepairNow, SliceProof};
 pub use reply::ClientReply;
 pub use slices::{SliceLeaves, SlicePage, SliceRead, SliceSums, SliceWrite, SliceWritten};
