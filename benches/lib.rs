@@ -110,7 +110,11 @@ pub fn put(number: u32) -> Put {
         context: Bytes::new(),
         request: RequestId::new(u128::from(number)),
         attributes: None,
-        options: QuorumOptions::default(), ttl_ms: None, condition: None, update: None }
+        options: QuorumOptions::default(),
+        ttl_ms: None,
+        condition: None,
+        update: None,
+    }
 }
 
 /// A batch of records on its way to a replica.

@@ -73,7 +73,7 @@ fn on_refusal(refusal: &RequestError) -> Option<String> {
         }
         RequestError::ValueTooLarge { .. } => return Some(cut()),
         RequestError::KeyLength { .. } => {
-            "A key has at least one byte; `cartwheel bucket list` shows the bucket's maximum."
+            "A key has at least one byte; `cartwheel bucket list -o json` shows the bucket's maximum."
         }
         RequestError::BadQuorum { .. } => {
             "A consistency level (r, w) is at most the bucket's replication factor (n): see `cartwheel bucket list`."
@@ -105,16 +105,45 @@ fn on_refusal(refusal: &RequestError) -> Option<String> {
         RequestError::QuorumUnreachable { .. } | RequestError::TimedOut { .. } => {
             "Find the nodes that are down with `cartwheel status`."
         }
-        _ => return None,
+        _ => on_data(refusal)?,
     };
     Some(advice.to_owned())
+}
+
+/// Advice on the errors of conditions, sets, counters and ordered keys.
+fn on_data(refusal: &RequestError) -> Option<&'static str> {
+    Some(match refusal {
+        RequestError::ConditionFailed { exists: true } => {
+            "Read the current value and its context with `cartwheel get -o json`."
+        }
+        RequestError::ConditionFailed { exists: false } => {
+            "The key was deleted, has expired, or was never written: `cartwheel put --if-absent` creates it."
+        }
+        RequestError::WrongType { .. } => {
+            "Write bytes with `put`, sets with `set add` and counters with `counter add`; only bytes have conditions. \
+             `cartwheel bucket list` shows each bucket's type."
+        }
+        RequestError::CounterOverflow { .. } => {
+            "Subtract from the counter, or reset it with `cartwheel delete`."
+        }
+        RequestError::SetFull { .. } => {
+            "Remove elements with `cartwheel set remove`, or split the set into several keys."
+        }
+        RequestError::IncrementInDoubt => {
+            "Repeat the increment only if counting it twice is better than missing it."
+        }
+        RequestError::NotOrdered { .. } => {
+            "Create a bucket with `cartwheel bucket create NAME --ordered`, and move the keys with `export` and `import`."
+        }
+        _ => return None,
+    })
 }
 
 /// Advice on a value that exceeds the size limit.
 fn cut() -> String {
     format!(
-        "Split it into several keys, or use a bucket with a higher limit: \
-         `cartwheel bucket create NAME --value-len-max BYTES`, up to {VALUE_LEN_CEILING}."
+        "Split it into several keys, or raise the bucket's limit: \
+         `cartwheel bucket update NAME --value-len-max BYTES`, up to {VALUE_LEN_CEILING}."
     )
 }
 

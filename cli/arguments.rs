@@ -137,6 +137,14 @@ mod tests {
             "bucket --endpoint h:1 list",
             "bucket create b --n 3 --durability buffered",
             "check-config f",
+            "bucket create b --ordered --type set --ttl 30m",
+            "bucket update b --strict=false --ttl never",
+            "bucket delete b --yes",
+            "put b k v --if-absent --ttl 1h",
+            "delete b --prefix p --yes",
+            "list b --prefix p --delimiter / --reverse --values",
+            "set add b k milk eggs --ttl 1d",
+            "counter add b k -5",
         ] {
             let words = ["cartwheel"].into_iter().chain(line.split(' '));
             let parsed = Arguments::try_parse_from(words);
@@ -152,6 +160,11 @@ mod tests {
             "get b k -r 16",
             "get b k --context *",
             "ring b",
+            "put b k v --if-unchanged",
+            "put b k v --ttl 30",
+            "delete b",
+            "delete b k --prefix p",
+            "set add b k",
             "get b k --endpoint nowhere",
             "get b k --endpoint http://127.0.0.1:7400",
             "get b k --pw 1",

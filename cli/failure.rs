@@ -150,7 +150,8 @@ impl Failure {
             Self::Serve(error) => error.advice().map(str::to_owned),
             Self::Configuration(error) => error.advice().map(str::to_owned),
             Self::BucketDiffers { .. } => Some(
-                "The policy of a bucket can't be changed: choose another name, or use the bucket as it is.".to_owned(),
+                "`cartwheel bucket update` changes quorums, limits and the time to live. For another n, conflict rule, \
+                 durability, type or order, choose another name, or delete the bucket first.".to_owned(),
             ),
             Self::ClusterFile(error) => error.advice().map(str::to_owned),
             Self::Port(error) => Some(error.advice().to_owned()),

@@ -4,6 +4,7 @@ use cartwheel::bucket::Bucket as Policy;
 use cartwheel::limits::N_DEFAULT;
 use cartwheel::message::client::RequestError;
 use cartwheel_client::{Client, Error};
+use cartwheel_http::Ttl;
 
 use crate::output;
 
@@ -15,25 +16,30 @@ pub fn default_policy(name: &str) -> Policy {
     }
 }
 
+/// The settings of a policy, each with its value as text.
+pub fn settings(policy: &Policy) -> [(&'static str, String); 15] {
+    [
+        ("n", policy.n.to_string()),
+        ("r", policy.r.to_string()),
+        ("w", policy.w.to_string()),
+        ("pr", policy.pr.to_string()),
+        ("pw", policy.pw.to_string()),
+        ("dw", policy.dw.to_string()),
+        ("strict", policy.strict.to_string()),
+        ("conflict", output::conflict(policy.conflict)),
+        ("durability", output::durability(policy.durability).into()),
+        ("key_len_max", policy.key_len_max.to_string()),
+        ("value_len_max", policy.value_len_max.to_string()),
+        ("siblings_max", policy.siblings_max.to_string()),
+        ("ttl", Ttl(policy.ttl_ms).to_string()),
+        ("ordered", policy.ordered.to_string()),
+        ("type", policy.value_type.to_string()),
+    ]
+}
+
 /// The fields in which an existing policy differs from the requested one, as text.
 pub fn differences(there: &Policy, wanted: &Policy) -> String {
-    let words = |policy: &Policy| {
-        [
-            ("n", policy.n.to_string()),
-            ("r", policy.r.to_string()),
-            ("w", policy.w.to_string()),
-            ("pr", policy.pr.to_string()),
-            ("pw", policy.pw.to_string()),
-            ("dw", policy.dw.to_string()),
-            ("strict", policy.strict.to_string()),
-            ("conflict", output::conflict(policy.conflict)),
-            ("durability", output::durability(policy.durability).into()),
-            ("key_len_max", policy.key_len_max.to_string()),
-            ("value_len_max", policy.value_len_max.to_string()),
-            ("siblings_max", policy.siblings_max.to_string()),
-        ]
-    };
-    let pairs = words(there).into_iter().zip(words(wanted));
+    let pairs = settings(there).into_iter().zip(settings(wanted));
     let different = pairs.filter(|(there, wanted)| there != wanted);
     let texts = different
         .map(|((name, there), (_, wanted))| format!("{name} is {there}, requested {wanted}"));

@@ -2,7 +2,8 @@
 
 use cartwheel::limits::N_MAX;
 use cartwheel::quorum::QuorumKind;
-use cartwheel_client::{Context, Delete, Get, Put};
+use cartwheel_client::{Context, Delete, DeleteBatch, Get, GetBatch, Increment, Put};
+use cartwheel_http::Ttl;
 use clap::Args;
 
 use crate::tokens::ContextToken;
@@ -47,6 +48,23 @@ pub struct RequestOptions {
     of_writes: WriteNumbers,
     #[command(flatten)]
     counted: Counted,
+}
+
+/// Options of an operation on a set or a counter, which has no context.
+#[derive(Clone, Debug, Default, Args)]
+pub struct UpdateOptions {
+    #[command(flatten)]
+    numbers: WriteNumbers,
+    #[command(flatten)]
+    counted: Counted,
+}
+
+/// Time to live of a write.
+#[derive(Clone, Copy, Debug, Default, Args)]
+pub struct Expiry {
+    /// Time to live, such as 90s, 30m or 7d, or `never` [default: that of the bucket]
+    #[arg(long, value_name = "DURATION")]
+    ttl: Option<Ttl>,
 }
 
 /// Context of an earlier read or write.
@@ -136,7 +154,43 @@ impl WriteOptions {
     }
 }
 
+impl UpdateOptions {
+    pub fn put(&self, request: Put) -> Put {
+        with_numbers!(request, self, numbers, w, pw, dw)
+    }
+
+    pub fn increment(&self, request: Increment) -> Increment {
+        with_numbers!(request, self, numbers, w, pw, dw)
+    }
+}
+
+impl Expiry {
+    pub fn put(self, request: Put) -> Put {
+        match self.ttl.map(Ttl::duration) {
+            Some(Some(ttl)) => request.ttl(ttl),
+            Some(None) => request.no_expiry(),
+            None => request,
+        }
+    }
+
+    pub fn increment(self, request: Increment) -> Increment {
+        match self.ttl.map(Ttl::duration) {
+            Some(Some(ttl)) => request.ttl(ttl),
+            Some(None) => request.no_expiry(),
+            None => request,
+        }
+    }
+}
+
 impl RequestOptions {
+    pub fn read_batch(&self, request: GetBatch) -> GetBatch {
+        with_numbers!(request, self, of_reads, r, pr)
+    }
+
+    pub fn delete_batch(&self, request: DeleteBatch) -> DeleteBatch {
+        with_numbers!(request, self, of_writes, w, pw, dw)
+    }
+
     pub fn context(&self) -> Option<Context> {
         self.seen.context.clone().map(|token| token.0)
     }

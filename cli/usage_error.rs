@@ -51,6 +51,14 @@ pub enum UsageError {
         limit: u32,
         bucket: String,
     },
+    #[error("this would delete {effect}: confirm it on a terminal, or pass --yes")]
+    NeedsConfirmation { effect: String },
+    #[error("that is not the bucket's name: nothing was deleted")]
+    NotConfirmed,
+    #[error("the prefix is empty: to delete all keys, use `cartwheel bucket truncate`")]
+    EmptyPrefix,
+    #[error("nothing to change: `cartwheel bucket update --help` lists the options")]
+    EmptyUpdate,
     #[error("{node} is not a member: start it first; `cartwheel cluster` shows the members")]
     NoMember { node: NodeId },
     #[error("there is no bucket {name:?}: `cartwheel bucket list` shows the buckets")]

@@ -20,8 +20,10 @@ mod route;
 mod routes;
 mod server;
 mod shared;
+mod ttl;
 
 pub use metrics::counters_as_text;
 #[cfg(feature = "fuzzing")]
 pub use routes::fuzzing::parse_parameters;
 pub use server::{HttpServer, ListenError};
+pub use ttl::{BadTtl, Ttl};

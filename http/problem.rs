@@ -49,6 +49,11 @@ impl Problem {
         }
     }
 
+    /// Whether a write with this error may have been applied.
+    pub fn is_in_doubt(&self) -> bool {
+        self.kind == ErrorKind::OutcomeUnknown
+    }
+
     pub fn into_response(self) -> Response {
         let status = StatusCode::from_u16(self.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let mut response = response(status, PROBLEM_JSON, to_json(&self));
@@ -85,6 +90,7 @@ fn status_of(error: &RequestError) -> StatusCode {
         RequestError::UnknownBucket { .. } => StatusCode::NOT_FOUND,
         RequestError::ValueTooLarge { .. } => StatusCode::PAYLOAD_TOO_LARGE,
         RequestError::ContextRequired => StatusCode::PRECONDITION_REQUIRED,
+        RequestError::ConditionFailed { .. } => StatusCode::PRECONDITION_FAILED,
         RequestError::LayoutRefused { .. } => StatusCode::CONFLICT,
         RequestError::DiskFull { .. } => StatusCode::INSUFFICIENT_STORAGE,
         _ => match error.kind() {

@@ -11,6 +11,7 @@ pub mod clock_offset;
 pub mod cluster;
 pub mod config;
 pub mod coordination;
+pub mod crdt;
 pub mod extension;
 pub mod failure;
 pub mod gc;

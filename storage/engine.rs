@@ -139,6 +139,14 @@ impl Engine {
     }
 
     pub(crate) fn range(&self, range: &Range) -> Result<RangeRead, StoreError> {
+        if range.is_reversed && range.family != PACKED {
+            return range.read(self.stored(
+                range.family,
+                &range.from,
+                &range.until,
+                Direction::Reverse,
+            )?);
+        }
         range.read(self.entries(range.family, &range.from, &range.until)?)
     }
 
@@ -160,10 +168,12 @@ impl Engine {
         until: &[u8],
     ) -> Result<impl Iterator<Item = Result<(Bytes, Bytes), StoreError>>, StoreError> {
         if family != PACKED {
-            return self.stored(family, from, until).map(Either::Left);
+            return self
+                .stored(family, from, until, Direction::Forward)
+                .map(Either::Left);
         }
         let [high, low] = pack_of(until);
-        let stored = self.stored(family, &pack_of(from), &[high, low, 0])?;
+        let stored = self.stored(family, &pack_of(from), &[high, low, 0], Direction::Forward)?;
         let entries = stored.map(|pack| packs::decode(&pack?.1)).flatten_ok();
         Ok(Either::Right(entries.filter_ok(move |(key, _)| {
             (from..until).contains(&&key[..])
@@ -176,17 +186,31 @@ impl Engine {
         family: Family,
         from: &[u8],
         until: &[u8],
+        direction: Direction,
     ) -> Result<impl Iterator<Item = Result<(Bytes, Bytes), StoreError>> + use<'_>, StoreError>
     {
         let handle = self.handle(family, StoreOperation::Read)?;
         // RocksDB fails on inverted bounds; the store's contract treats them as an empty range.
         let until = until.max(from);
-        let mut entries = self.db.raw_iterator_cf_opt(handle, tuning::range(until));
-        entries.seek(from);
+        let (mut options, is_reversed) = (
+            tuning::range(until),
+            matches!(direction, Direction::Reverse),
+        );
+        options.set_iterate_lower_bound(from);
+        let mut entries = self.db.raw_iterator_cf_opt(handle, options);
+        if is_reversed {
+            entries.seek_to_last()
+        } else {
+            entries.seek(from)
+        }
         let (mut arena, mut is_first, mut has_ended) = (BytesMut::new(), true, false);
         Ok(iter::from_fn(move || {
             if !mem::take(&mut is_first) && !has_ended {
-                entries.next();
+                if is_reversed {
+                    entries.prev()
+                } else {
+                    entries.next()
+                }
             }
             if let Some((key, value)) = entries.item() {
                 return Some(Ok((

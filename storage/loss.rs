@@ -4,6 +4,7 @@
 //! and slice clocks may cover lost records: the leaves would hide these records from a rebuild, and the clocks would
 //! tell other owners that the records were deleted.
 
+use std::fs::File;
 use std::sync::Arc;
 use std::{fs, io};
 
@@ -24,6 +25,10 @@ pub(crate) fn note(engine: &Arc<Engine>, partitions: u32) -> Result<(), StoreErr
     let clocks = clocks.into_iter().map(|(key, _)| key);
     let mark = engine.get(Family::Meta, StoreState::KEY)?;
     let batch = recounted(engine, partitions)?.after_lost_writes(clocks, mark.as_ref());
+    // The indexes may have lost entries too, but those of all partitions would not fit into one batch.
+    for partition in 0..partitions {
+        File::create(engine.path().join(format!("{MARKER}{partition}-0"))).map_err(unmarked)?;
+    }
     // Make all changes in one batch, because the synced mark shows the loss only until the next write.
     engine.write([&batch].into_iter())?;
     engine.sync()?;
@@ -43,13 +48,9 @@ fn recounted(engine: &Engine, partitions: u32) -> Result<Recount, StoreError> {
     Ok(recount)
 }
 
-/// Recounts the leaves of the partitions whose ingestion a crash has interrupted.
+/// Recomputes the leaves and index entries of the marked partitions, as after a crash in an ingestion.
 pub(crate) fn recover_ingestions(engine: &Arc<Engine>, partitions: u32) -> Result<(), StoreError> {
-    let failed = |error: io::Error| StoreError {
-        operation: StoreOperation::Open,
-        cause: error.to_string(),
-    };
-    for (marker, rest) in named(engine.path(), MARKER).map_err(failed)? {
+    for (marker, rest) in named(engine.path(), MARKER).map_err(unmarked)? {
         if let Some(partition) = rest
             .split('-')
             .next()
@@ -59,7 +60,7 @@ pub(crate) fn recover_ingestions(engine: &Arc<Engine>, partitions: u32) -> Resul
             engine.write([&batch].into_iter())?;
             engine.sync()?;
         }
-        fs::remove_file(marker).map_err(failed)?;
+        fs::remove_file(marker).map_err(unmarked)?;
     }
     Ok(())
 }
@@ -74,7 +75,15 @@ fn recounted_partition(
     let mut recount = Recount::new(
         partitions.trailing_zeros() as u8,
         engine.entries(Family::Trees, &from, &until)?,
-    )?;
+    )?
+    .with_indexes();
     recount.add(partition, engine.entries(Family::Objects, &from, &until)?)?;
     Ok(recount.into_batch())
+}
+
+fn unmarked(error: io::Error) -> StoreError {
+    StoreError {
+        operation: StoreOperation::Open,
+        cause: error.to_string(),
+    }
 }

@@ -37,7 +37,7 @@ fn memtable_bytes(family: Family, objects: usize) -> usize {
         Family::Objects => objects,
         // A Merkle leaf is rewritten often, so a larger memtable keeps more of its versions from reaching a table.
         Family::Trees => 8 * MIB,
-        Family::Hints | Family::Extension(_) => 8 * MIB,
+        Family::Hints | Family::Index | Family::Extension(_) => 8 * MIB,
         Family::Meta => MIB,
     }
 }
@@ -126,8 +126,10 @@ pub(crate) fn families(families: &[Family], resources: Resources) -> Vec<ColumnF
         let memtable_bytes = memtable_bytes(*family, resources.memtable_bytes);
         let mut options = family_options(memtable_bytes, &cache);
         match family {
-            // A delivered hint leaves a RocksDB tombstone, which slows hint scans until a compaction drops it.
-            Family::Hints => options.add_compact_on_deletion_collector_factory(128, 64, 0.5),
+            // A delivered hint or a removed index entry leaves a RocksDB tombstone, which slows scans until a compaction drops it.
+            Family::Hints | Family::Index => {
+                options.add_compact_on_deletion_collector_factory(128, 64, 0.5)
+            }
             Family::Trees => tune_for_leaves(&mut options, &cache),
             Family::Objects => divide_memtable(&mut options, memtable_bytes),
             _ => {}

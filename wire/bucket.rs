@@ -65,7 +65,11 @@ pub enum ValueType {
 
 impl std::fmt::Display for ValueType {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        out.write_str(match self { Self::Bytes => "bytes", Self::Set => "set", Self::Counter => "counter" })
+        out.write_str(match self {
+            Self::Bytes => "bytes",
+            Self::Set => "set",
+            Self::Counter => "counter",
+        })
     }
 }
 
@@ -107,7 +111,10 @@ impl Bucket {
             durability: BucketDurability::Synced,
             key_len_max: limits::KEY_LEN_MAX,
             value_len_max: limits::VALUE_LEN_MAX,
-            siblings_max: limits::SIBLINGS_MAX, ttl_ms: 0, ordered: false, value_type: ValueType::Bytes,
+            siblings_max: limits::SIBLINGS_MAX,
+            ttl_ms: 0,
+            ordered: false,
+            value_type: ValueType::Bytes,
         }
     }
 
@@ -131,9 +138,11 @@ impl Bucket {
             return Err(BucketError::N { n, most });
         }
         self.check_quorum()?;
-if self.value_type != ValueType::Bytes && self.conflict != ConflictRule::Siblings {
-    return Err(BucketError::Conflict { value_type: self.value_type });
-}
+        if self.value_type != ValueType::Bytes && self.conflict != ConflictRule::Siblings {
+            return Err(BucketError::Conflict {
+                value_type: self.value_type,
+            });
+        }
         check_range("key_len_max", self.key_len_max, limits::KEY_LEN_CEILING)?;
         check_range(
             "value_len_max",
@@ -247,9 +256,11 @@ pub enum BucketError {
         wanted: u8,
         n: u8,
     },
-/// A set or a counter merges by itself, and has no other conflict rule.
-#[error("a bucket of type {value_type} merges concurrent writes by itself: leave conflict at siblings")]
-Conflict { value_type: ValueType },
+    /// A set or a counter merges by itself, and has no other conflict rule.
+    #[error(
+        "a bucket of type {value_type} merges concurrent writes by itself: leave conflict at siblings"
+    )]
+    Conflict { value_type: ValueType },
     /// A limit of the bucket is over the largest allowed value.
     #[error("{name} = {value} is outside 1 to {limit}")]
     Limit {

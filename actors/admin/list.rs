@@ -25,6 +25,8 @@ pub struct ListAdmin {
     /// Resolves buckets, including those that this node does not know yet.
     pub buckets: KnownBuckets,
     pub clock: Arc<dyn Clock>,
+    pub cluster_clock: ClusterClock,
+    pub shards: Arc<ShardDispatcher>,
     /// The nodes that hold the keys.
     pub peers: Peers,
     /// Whether the store is rebuilding, and may lack acknowledged writes.
@@ -48,6 +50,9 @@ impl ListAdmin {
                 listed
             }
         });
+        self.scan_routes(router);
+        let own = self.clone();
+        router.route(move |BucketSizes {}| own.clone().sizes());
         router.route(move |list: ReplicaList| self.clone().keys_here(list));
     }
 
@@ -59,14 +64,7 @@ impl ListAdmin {
 
     async fn keys_here(self, list: ReplicaList) -> Result<ReplicaListed, RequestError> {
         let ring = self.ring.current();
-        let Some(n) = ring.bucket_of(list.bucket).map(|bucket| bucket.n) else {
-            // The sender knows the bucket, but the request does not name the sender, so ask all peers.
-            self.peers
-                .nodes()
-                .for_each(|peer| post_to(&self.layout_sync, SyncBuckets(peer)));
-            let name = format!("id {}", list.bucket.0);
-            return Err(RequestError::UnknownBucket { name });
-        };
+        let n = self.n_of(&ring, list.bucket)?;
         let partition = PartitionId(list.partition);
         let slice = SliceId { partition, n };
         let is_owner = ring.placement(slice).owners().contains(&self.node);
@@ -78,9 +76,61 @@ impl ListAdmin {
                 cause,
             });
         }
-        let excerpt = Excerpt::new(list, n);
-        let read = self.reader.read(excerpt.range()).await?;
-        Ok(excerpt.answer(ring.layout().view(), read))
+        let (bucket, excerpt) = (list.bucket, Excerpt::new(list, n));
+        let (buckets, range) = (self.shards.read_buckets(slice).await, excerpt.range());
+        let (mut all, mut bytes) = (
+            RangeRead {
+                entries: Vec::new(),
+                whole: true,
+            },
+            0,
+        );
+        let runs = runs_of(bucket, slice, &buckets, ring.layout().partition_bits());
+        for (from, until, _) in runs.filter(|(_, until, _)| *until > range.from) {
+            if all.entries.len() >= range.entries_max || bytes >= range.bytes_max {
+                all.whole = false;
+                break;
+            }
+            let run = self
+                .reader
+                .read(Range {
+                    from: from.max(range.from.clone()),
+                    until,
+                    ..range.clone()
+                })
+                .await?;
+            bytes += run
+                .entries
+                .iter()
+                .map(|(_, record)| record.len())
+                .sum::<usize>();
+            all.entries.extend(run.entries);
+            if !run.whole {
+                all.whole = false;
+                break;
+            }
+        }
+        // Take the view after the read: cleanup may have dropped the slice meanwhile.
+        Ok(excerpt.answer(
+            self.ring.read().layout().view(),
+            all,
+            self.cluster_clock.now(),
+        ))
+    }
+
+    /// The replication factor of a bucket that a peer names.
+    pub(super) fn n_of(&self, ring: &Ring, bucket: BucketId) -> Result<u8, RequestError> {
+        ring.bucket_of(bucket)
+            .map(|bucket| bucket.n)
+            .ok_or_else(|| {
+                // The sender knows the bucket, but the request does not name the sender, so ask all peers.
+                self.peers
+                    .nodes()
+                    .for_each(|peer| post_to(&self.layout_sync, SyncBuckets(peer)));
+                RequestError::UnknownBucket {
+                    name: format!("id {}", bucket.0),
+                }
+            })
     }
 }
 

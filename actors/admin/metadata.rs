@@ -38,6 +38,8 @@ impl MetadataAdmin {
         });
         let own = self.clone();
         router.route_within(move |change, wait| own.clone().change_jobs(change, wait));
+        let own = self.clone();
+        router.route_within(move |change, wait| own.clone().change_bucket(change, wait));
         router.route_within(move |BucketCreate { bucket }, wait| {
             self.clone().create(bucket.resolved(), wait)
         });
@@ -48,12 +50,32 @@ impl MetadataAdmin {
         bucket: Bucket,
         wait: Duration,
     ) -> Result<BucketDescription, RequestError> {
+        if self.layouts.ring.read().bucket(&bucket.name).is_ok() {
+            // The bucket may have been deleted since. Without a majority, the proposal fails too.
+            let _ = self.source.ask_all().await;
+        }
         let next =
             |ring: &Ring| ring.with_bucket(bucket.clone(), &mut *self.layouts.entropy.fork());
         let next = |ring: &Ring| Ok(next(ring)?.into_epoch());
         let ring = self.revise(wait, next).await?;
         let bucket = Bucket::clone(ring.bucket(&bucket.name)?);
         Ok(BucketDescription { bucket })
+    }
+
+    async fn change_bucket(
+        self,
+        BucketChange { name, id, change }: BucketChange,
+        wait: Duration,
+    ) -> Result<Vec<BucketDescription>, RequestError> {
+        self.refresh("changes of buckets").await?;
+        let id = match id {
+            Some(id) => id,
+            None => self.layouts.ring.read().bucket(&name)?.id,
+        };
+        let next = |ring: &Ring| {
+            ring.with_changed_bucket(&name, id, change, &mut *self.layouts.entropy.fork())
+        };
+        Ok(list(&*self.revise(wait, next).await?))
     }
 
     async fn change_jobs(

@@ -1,5 +1,6 @@
 //! Requests for the node itself: status, counters, buckets, ring, lists of keys.
 
+mod bucket_sizes;
 mod cancel;
 mod commit;
 mod counters;
@@ -11,6 +12,7 @@ mod partition_size;
 mod readiness;
 mod removal;
 mod ring;
+mod scan;
 mod status;
 mod users;
 

@@ -174,7 +174,9 @@ impl NodeContext {
                 from,
                 until: until.clone(),
                 entries_max: usize::MAX,
-                bytes_max: page_bytes(permit.grant), is_reversed: false };
+                bytes_max: page_bytes(permit.grant),
+                is_reversed: false,
+            };
             let read = self.reader.read(range).await?;
             let records = read
                 .entries
@@ -231,7 +233,9 @@ impl NodeContext {
                 from,
                 until: until.clone(),
                 entries_max: size.into(),
-                bytes_max: RANGE_BYTES_MAX, is_reversed: false });
+                bytes_max: RANGE_BYTES_MAX,
+                is_reversed: false,
+            });
             let entries = read.await?.entries;
             let Some((last, _)) = entries.last() else {
                 return Ok(all);

@@ -110,7 +110,12 @@ impl NodeContext {
         known: Option<Known>,
         credits: &Arc<Semaphore>,
     ) -> Option<u64> {
-        let (HintKey { owner, key }, ring) = (hint, self.ring());
+        let ring = self.ring();
+        if ring.is_deleted(hint.key.bucket()) {
+            let _credit = credits.acquire().await.ok()?;
+            return self.discard_hinted(hint).await.then_some(0);
+        }
+        let HintKey { owner, key } = hint;
         let target = ring.target(ring.bucket_of(key.bucket())?, &key.key());
         let credit = Arc::clone(credits).acquire_owned().await.ok()?;
         let (sender, handed_off) = oneshot::channel();
@@ -134,5 +139,7 @@ fn range(owner: NodeId, after: &Bytes, entries_max: usize) -> Range {
         from: first.max(successor(after)),
         until,
         entries_max,
-        bytes_max: RANGE_BYTES_MAX, is_reversed: false }
+        bytes_max: RANGE_BYTES_MAX,
+        is_reversed: false,
+    }
 }

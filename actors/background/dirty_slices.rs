@@ -19,7 +19,9 @@ pub(super) fn dirty_slices_of(owner: NodeId) -> Range {
         from,
         until,
         entries_max: usize::MAX,
-        bytes_max: RANGE_BYTES_MAX, is_reversed: false }
+        bytes_max: RANGE_BYTES_MAX,
+        is_reversed: false,
+    }
 }
 
 /// Tells the replicas to clear the dirty slices with these keys.

@@ -210,7 +210,9 @@ impl NodeContext {
             from: key.as_bytes().clone(),
             until: successor(key.as_bytes()),
             entries_max: 1,
-            bytes_max: RANGE_BYTES_MAX, is_reversed: false };
+            bytes_max: RANGE_BYTES_MAX,
+            is_reversed: false,
+        };
         let entry = self.reader.read(range).await?.entries.pop();
         Ok(entry.and_then(|(_, record)| Record::decode(&record).ok()))
     }

@@ -45,7 +45,9 @@ impl NodeContext {
                 from,
                 until: until.clone(),
                 entries_max: usize::MAX,
-                bytes_max: RANGE_BYTES_MAX, is_reversed: false };
+                bytes_max: RANGE_BYTES_MAX,
+                is_reversed: false,
+            };
             let local = self.reader.read(range).await?;
             records.leave_out(&local.entries);
             match local.entries.last() {

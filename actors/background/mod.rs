@@ -4,17 +4,19 @@
 //! |---|---|---|
 //! | rebuild, rebalance | `transfer.rs`, `streams.rs` | `src/transfer/` |
 //! | hints | `hint_store.rs` | `src/hints/` |
-//! | cleanup | `cleanup.rs` | `src/transfer/cleanup.rs` |
+//! | cleanup | `cleanup.rs`, `deleted_buckets.rs` | `src/transfer/cleanup.rs` |
 //! | repair | `anti_entropy.rs` | `src/repair/` |
-//! | gc | `gc.rs` | `src/gc/` |
+//! | gc | `gc.rs`, `expiry.rs` | `src/gc/` |
 //! | scrub | `scrub.rs` | `src/repair/scrub.rs` |
 
 mod anti_entropy;
 mod cleanup;
 mod context;
+mod deleted_buckets;
 mod deliveries;
 mod dirty_slices;
 mod exchange;
+mod expiry;
 mod gc;
 mod hint_store;
 mod holds;
@@ -31,6 +33,8 @@ mod trees;
 pub use anti_entropy::AntiEntropyActor;
 pub use cleanup::cleanup;
 pub use context::{NodeContext, Published};
+pub use deleted_buckets::sweep_deleted_buckets;
+pub use expiry::expire;
 pub use gc::GcActor;
 pub use hint_store::HintStoreActor;
 pub use job::JobActor;

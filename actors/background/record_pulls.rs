@@ -178,7 +178,11 @@ impl NodeContext {
     }
 
     /// Merges records of a peer into the replicas, and waits until the records are written.
-    async fn merge(&self, records: Vec<(Bytes, Bytes)>, exchange: &Exchange) -> Delivered {
+    async fn merge(&self, mut records: Vec<(Bytes, Bytes)>, exchange: &Exchange) -> Delivered {
+        let ring = self.ring();
+        records.retain(|(key, _)| {
+            !StoredKey::parse(key.clone()).is_ok_and(|key| ring.is_deleted(key.bucket()))
+        });
         let tried = u32::try_from(records.len()).unwrap_or(u32::MAX);
         let actions = records.into_iter().filter_map(|(key, record)| {
             let target = self.target(key)?;

@@ -74,6 +74,9 @@ async fn step(
         .reader
         .read(scrub.range(permit.grant.is_under_load))
         .await;
+    if let Ok(read) = &read {
+        node.discard_deleted(&read.entries).await;
+    }
     let scrubbed = read.map(|read| scrub.read(&read, &watermark));
     // A failed read is throttled like a full range, so that the read is not retried at once.
     let counters = scrubbed.as_ref().map(|scrubbed| scrubbed.counters);

@@ -117,7 +117,9 @@ impl NodeContext {
             from,
             until,
             entries_max: 1,
-            bytes_max: RANGE_BYTES_MAX, is_reversed: false };
+            bytes_max: RANGE_BYTES_MAX,
+            is_reversed: false,
+        };
         Ok(!self.reader.read(first).await?.entries.is_empty())
     }
 

@@ -87,7 +87,11 @@ impl Data {
             context,
             request: self.request_id(),
             attributes: None,
-            options: QuorumOptions::default(), ttl_ms: None, condition: None, update: None })
+            options: QuorumOptions::default(),
+            ttl_ms: None,
+            condition: None,
+            update: None,
+        })
         .await
     }
 
@@ -104,7 +108,9 @@ impl Data {
             key,
             context,
             request: self.request_id(),
-            options: QuorumOptions::default(), condition: None })
+            options: QuorumOptions::default(),
+            condition: None,
+        })
         .await
     }
 

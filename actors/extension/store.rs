@@ -136,7 +136,9 @@ impl ExtensionStore {
             from: from.into(),
             until: until.into(),
             entries_max,
-            bytes_max: RANGE_BYTES_MAX, is_reversed: false };
+            bytes_max: RANGE_BYTES_MAX,
+            is_reversed: false,
+        };
         let credit = Credit::of(&self.reads, 1).await?;
         let (reply, received) = oneshot::channel();
         let ticket = self.in_flight.add(Reply::Range(reply), credit);

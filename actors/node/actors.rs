@@ -59,6 +59,9 @@ impl NodeParts {
         );
         supervision.start("gc", mailboxes.gc, GcActor::new(node()));
         self.start_job("cleanup", cleanup);
+        self.start_job("deleted buckets", sweep_deleted_buckets);
+        let clock = self.services.cluster_clock.clone();
+        self.start_job("expiry", move |node| expire(node, clock.clone()));
         self.start_job("scrub", move |node| scrub(node, gc.clone()));
         Ok(())
     }

@@ -119,6 +119,8 @@ impl Routes<'_> {
             node: self.identity.node,
             ring: self.shards.ring.clone(),
             buckets: self.shards.unknown.buckets.clone(),
+            cluster_clock: self.cluster_clock.clone(),
+            shards: Arc::clone(&self.shards),
             clock: Arc::clone(&self.shards.clock),
             peers: self.peers.clone(),
             rebuild: Arc::clone(&self.background.rebuild),

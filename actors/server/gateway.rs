@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cartwheel::auth::{Principal, audited};
+use cartwheel::bucket::Bucket;
 use cartwheel::coordination::{ClientRequest, KeyRequest};
 use cartwheel::message::client::{ALL_BUCKETS, ClientReply, Grant, Login, RequestError, Role};
 use cartwheel::message::{Kind, Message, decode, encode};
@@ -48,6 +49,11 @@ impl Gateway {
     /// The cluster time, from which writes are stamped.
     pub fn time(&self) -> WallTime {
         self.services.cluster_clock.now()
+    }
+
+    /// The policy of a bucket, as this node knows it.
+    pub fn bucket(&self, name: &str) -> Option<Arc<Bucket>> {
+        self.services.shards.ring.read().bucket(name).ok().cloned()
     }
 
     /// Logs a client in by its password, or else by its certificate. A wrong password takes a second.

@@ -31,6 +31,19 @@ impl Handler<ReadSums> for ReplicaActor {
     }
 }
 
+/// Reads the bits of the buckets in each Merkle leaf of a slice. A starting replica does not reply.
+#[derive(Message)]
+#[rtype(result = "Option<Vec<u32>>")]
+struct ReadBuckets(SliceId);
+
+impl Handler<ReadBuckets> for ReplicaActor {
+    type Result = Option<Vec<u32>>;
+
+    fn handle(&mut self, ReadBuckets(slice): ReadBuckets, _: &mut Self::Context) -> Self::Result {
+        self.startup.is_none().then(|| self.machine.buckets(slice))
+    }
+}
+
 /// Reads the root hashes and clocks of slices. A starting replica does not reply.
 #[derive(Message)]
 #[rtype(result = "Option<SlicesRead>")]
@@ -64,6 +77,16 @@ impl Handler<ReadSlices> for ReplicaActor {
 }
 
 impl ShardDispatcher {
+    /// For each Merkle leaf of a slice, the bits of the buckets that may have a record there: all, while a replica starts.
+    pub async fn read_buckets(&self, slice: SliceId) -> Vec<u32> {
+        let replica = &self.replicas[shard_of(slice.partition, self.shards()).index()];
+        replica
+            .send(ReadBuckets(slice))
+            .await
+            .ok()
+            .flatten()
+            .unwrap_or_else(|| vec![u32::MAX; LEAVES.into()])
+    }
     /// Reads the root hashes and clocks of slices, shard by shard.
     pub async fn read_slices(&self, slices: &[SliceId]) -> Result<Vec<SlicesRead>, RequestError> {
         let (node, mut all) = (self.node, Vec::new());

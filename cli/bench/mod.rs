@@ -7,6 +7,7 @@
 //!
 //! The benchmark client runs on one thread. Its CPU time is reported, since it competes with nodes on the same machine.
 
+mod cleanup;
 mod cluster_time;
 mod draw;
 mod intervals;
@@ -21,6 +22,7 @@ mod schedule;
 mod worker;
 mod workload;
 
+pub use cleanup::Cleanup;
 pub use intervals::Intervals;
 pub use mix::{Mix, WorkloadKind, Ycsb};
 pub use run::{OWN_BUCKET, run};

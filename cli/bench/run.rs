@@ -8,6 +8,7 @@ use cartwheel::message::client::RequestError;
 use cartwheel_client::{Client, Error};
 use futures::future::{join, join_all, try_join_all};
 
+use super::cleanup::Cleanup;
 use super::cluster_time::Nodes;
 use super::intervals::Intervals;
 use super::keys::KeySpace;
@@ -34,30 +35,56 @@ pub async fn run(
 ) -> Result<Report, Failure> {
     let client = target.connect().await?;
     let policy = bucket(&client, workload).await?;
-    check_values(workload, &policy)?;
-    let nodes = Nodes::of(&client, target).await?;
     let space = KeySpace::new(workload.prefix(), workload.keys, workload.zipf);
-    let mut workers = workers(target, workload, &space).await?;
+    if workload.cleanup == Cleanup::Bucket {
+        // An interrupted run leaves its bucket behind, so the user needs its name.
+        note(&format!("created the bucket {}", policy.name));
+    }
+    let report = load_and_measure(
+        target,
+        workload,
+        (&client, &policy),
+        &space,
+        intervals,
+        &note,
+    )
+    .await;
+    note(
+        &workload
+            .cleanup
+            .perform(&client, &policy, space.prefix())
+            .await,
+    );
+    report
+}
+
+async fn load_and_measure(
+    target: &Target,
+    workload: &Workload,
+    (client, policy): (&Client, &Policy),
+    space: &KeySpace,
+    intervals: Intervals,
+    note: impl Fn(&str),
+) -> Result<Report, Failure> {
+    check_values(workload, policy)?;
+    let nodes = Nodes::of(client, target).await?;
+    let mut workers = workers(target, workload, space).await?;
     if workload.loads_first() {
         let verb = workload
             .names
             .as_ref()
             .map_or("writing", |_| "finding or writing");
         note(&format!("{verb} {} keys", workload.keys));
-        load_all(workload, &space, &mut workers).await?;
+        load_all(workload, space, &mut workers).await?;
     }
     note(&format!("{} for {:?}", workload.mix.name, workload.length));
     let (before, own_before) = (nodes.status().await, process_time::cpu_us());
     let (recorder, elapsed) = measure(workload, workers, intervals).await?;
     let own_after = process_time::cpu_us();
     let after = nodes.status().await;
-    let (prefix, bucket) = (space.prefix(), &workload.bucket);
-    note(&format!(
-        "the keys {prefix}* are kept in the bucket {bucket}"
-    ));
     Ok(Report::new(
         workload,
-        &policy,
+        policy,
         &recorder,
         Measured {
             elapsed,
@@ -69,12 +96,13 @@ pub async fn run(
     ))
 }
 
-/// Returns the policy of the benchmark's bucket, and creates the default benchmark bucket if it is missing.
+/// Returns the policy of the benchmark's bucket, and creates the bucket if it is the benchmark's own.
 async fn bucket(client: &Client, workload: &Workload) -> Result<Policy, Failure> {
+    let is_own = workload.bucket == OWN_BUCKET || workload.cleanup == Cleanup::Bucket;
     match policy(client, &workload.bucket).await {
-        Err(error) if workload.bucket == OWN_BUCKET && is_unknown(&error) => {
-            Ok(client.create_bucket(default_policy(OWN_BUCKET)).await?)
-        }
+        Err(error) if is_own && is_unknown(&error) => Ok(client
+            .create_bucket(default_policy(&workload.bucket))
+            .await?),
         known => Ok(known?),
     }
 }

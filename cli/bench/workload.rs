@@ -6,6 +6,7 @@ use bytes::Bytes;
 use rand::rngs::SmallRng;
 use rand::{Rng, RngExt, SeedableRng};
 
+use super::cleanup::Cleanup;
 use super::mix::{Mix, Operation};
 
 /// Maximum number of puts in flight while the keys are loaded: enough to keep the nodes busy.
@@ -18,6 +19,7 @@ const LOAD_BYTES_MAX: usize = 32 * 1024 * 1024;
 pub struct Workload {
     pub mix: Mix,
     pub bucket: String,
+    pub cleanup: Cleanup,
     pub keys: u64,
     /// Key prefix, if the keys of an earlier run are to be reused.
     pub names: Option<String>,

@@ -9,12 +9,11 @@ use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 
 use crate::arguments::Target;
-use crate::bench::{self, Intervals, Mix, Values, Workload, WorkloadKind, Ycsb};
-use crate::connection;
+use crate::bench::{self, Cleanup, Intervals, Mix, Values, Workload, WorkloadKind, Ycsb};
 use crate::failure::Failure;
 use crate::output::{self, Format};
 use crate::usage_error::UsageError;
-use crate::whole_number;
+use crate::{connection, whole_number};
 
 /// The limits of a node: connections, and operations in flight on one connection.
 const CONNECTIONS_MAX: i64 = 4096;
@@ -31,8 +30,9 @@ const THETA_MAX: f64 = 10.0;
 /// counts from the due time; operations that were due but never started are errors. Errors are counted
 /// by kind and do not change the exit code.
 ///
-/// The keys are not deleted afterwards. They are in the bucket `cartwheel-bench` unless --bucket names another. If
-/// `cartwheel-bench` is missing, it is created with the default policy, which needs a majority of the members.
+/// A run creates a bucket `cartwheel-bench-NUMBER` with the default policy, and deletes it afterwards; both need a
+/// majority of the members. With --bucket, it deletes its keys from that bucket instead. With --names or --keep, the
+/// keys stay, by default in the bucket `cartwheel-bench`, which is created if it is missing.
 #[derive(Debug, Args)]
 pub struct Bench {
     /// Kind of operations
@@ -81,9 +81,12 @@ pub struct Bench {
     /// Write the latencies of each second to this file as an HdrHistogram log, for plotting
     #[arg(long, value_name = "PATH")]
     histogram_log: Option<PathBuf>,
-    /// Bucket; the default bucket is created if missing, any other must exist
-    #[arg(long, value_name = "NAME", default_value = bench::OWN_BUCKET)]
-    bucket: String,
+    /// Use this existing bucket
+    #[arg(long, value_name = "NAME")]
+    bucket: Option<String>,
+    /// Keep the keys, so that their deletion does not disturb the next measurement
+    #[arg(long)]
+    keep: bool,
 }
 
 /// Parses a key skew within bounds: a lower skew is nearly uniform, and a higher skew picks almost only the first key.
@@ -105,8 +108,18 @@ impl Bench {
 
     fn workload(self) -> Result<Workload, Failure> {
         let mix = self.ycsb.map_or_else(|| self.workload.into(), Mix::from);
+        let (bucket, cleanup) = match (self.bucket, self.keep || self.names.is_some()) {
+            (Some(bucket), true) => (bucket, Cleanup::Nothing),
+            (Some(bucket), false) => (bucket, Cleanup::Keys),
+            (None, true) => (bench::OWN_BUCKET.to_owned(), Cleanup::Nothing),
+            (None, false) => (
+                format!("{}-{:08x}", bench::OWN_BUCKET, rand::random::<u32>()),
+                Cleanup::Bucket,
+            ),
+        };
         let workload = Workload {
-            bucket: self.bucket,
+            bucket,
+            cleanup,
             keys: self.keys,
             names: self.names,
             connections: self.connections,

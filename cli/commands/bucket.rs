@@ -1,20 +1,28 @@
-//! `cartwheel bucket create|list`.
+//! `cartwheel bucket create|list|update|truncate|delete`.
 
-use cartwheel::bucket::{Bucket as Policy, BucketDurability};
-use cartwheel::limits::N_MAX;
+mod table;
+mod update;
+
+use cartwheel::bucket::{Bucket as Policy, BucketDurability, ValueType};
+use cartwheel::limits::{N_MAX, SIBLINGS_CEILING};
 use cartwheel::message::client::RequestError;
 use cartwheel::quorum::QuorumKind;
 use cartwheel::version::ConflictRule;
-use cartwheel_client::Client;
+use cartwheel_client::{BucketUpdate, Client};
+use cartwheel_http::Ttl;
 use clap::{Args, Subcommand, ValueEnum};
 
+use self::table::Row;
+use self::update::Update;
 use crate::arguments::Target;
+use crate::confirmation::Confirmation;
 use crate::failure::Failure;
 use crate::output::{self, Format};
 use crate::policy::{default_policy, differences, policy};
+use crate::usage_error::UsageError;
 use crate::{connection, whole_number};
 
-/// Create or list buckets, each with its replication factor and consistency level
+/// Create, list, change or delete buckets, each with its replication factor and consistency level
 #[derive(Debug, Args)]
 pub struct Bucket {
     #[command(subcommand)]
@@ -25,11 +33,19 @@ pub struct Bucket {
 enum Action {
     /// Create a bucket; a majority of the members must be up
     Create(Create),
-    /// List the buckets
+    /// List the buckets, with the approximate keys and bytes of one copy
+    ///
+    /// The column `options` has the settings that differ from the defaults; -o json has all settings.
     List,
+    /// Change the quorums, limits or time to live of a bucket; a majority of the members must be up
+    Update(Update),
+    /// Delete all keys of a bucket at once, and keep its policy; a background job frees the space
+    Truncate(Doomed),
+    /// Delete a bucket with all its keys at once; a background job frees the space
+    Delete(Doomed),
 }
 
-/// Policy of the new bucket; omitted options are as in the bucket `default`
+/// Policy of the new bucket; omitted options have their defaults
 #[derive(Debug, Args)]
 struct Create {
     /// Name: up to 64 letters, digits, `-`, `_` or `.`
@@ -72,9 +88,18 @@ struct Create {
     /// Maximum length of a value, in bytes
     #[arg(long, value_name = "BYTES")]
     value_len_max: Option<u32>,
-    /// Maximum number of siblings after a put
+    /// Maximum number of siblings after a put, or of elements of a set [default: 100, and 1000 for sets]
     #[arg(long, value_name = "NUMBER")]
     siblings_max: Option<u32>,
+    /// Time to live of the writes that set none, such as 90s, 30m or 7d
+    #[arg(long, value_name = "DURATION", default_value = "never")]
+    ttl: Ttl,
+    /// Keep an index of the keys, to list them by prefix or range; can't be changed later
+    #[arg(long)]
+    ordered: bool,
+    /// Type of the values; can't be changed later
+    #[arg(long = "type", value_name = "TYPE", value_enum, default_value_t = Type::Bytes)]
+    value_type: Type,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -95,19 +120,80 @@ enum Durability {
     Buffered,
 }
 
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum Type {
+    /// Any bytes
+    Bytes,
+    /// Sets that merge by themselves: see `cartwheel set`
+    Set,
+    /// Counters that merge by themselves: see `cartwheel counter`
+    Counter,
+}
+
+// The bucket of a command that deletes all its keys.
+#[derive(Debug, Args)]
+struct Doomed {
+    /// Bucket name
+    name: String,
+    #[command(flatten)]
+    confirmation: Confirmation,
+}
+
 impl Bucket {
     pub fn run(self, target: &Target, format: Option<Format>) -> Result<(), Failure> {
-        let policies = connection::block_on(async {
+        self.action.check()?;
+        let rows = connection::block_on(async {
             let client = target.connect().await?;
-            match self.action {
-                Action::Create(create) => Ok(vec![create_bucket(&client, create.policy()).await?]),
-                Action::List => Ok(client.buckets().await?),
-            }
+            self.action.perform(&client).await
         })?;
-        Ok(output::show(format, &policies, |policies| {
-            as_text(policies)
-        })?)
+        // A deleted bucket leaves no row, and a table without rows would say nothing.
+        if rows.is_empty() && format != Some(Format::Json) {
+            return Ok(());
+        }
+        Ok(output::show(format, &rows, |rows| table::as_text(rows))?)
     }
+}
+
+impl Action {
+    /// Refuses an update without a change, and asks for the confirmation of a deletion.
+    fn check(&self) -> Result<(), UsageError> {
+        match self {
+            Self::Update(update) if update.changes() == BucketUpdate::default() => {
+                Err(UsageError::EmptyUpdate)
+            }
+            Self::Truncate(Doomed { name, confirmation }) => {
+                confirmation.ask(&format!("all keys of the bucket {name}"), name)
+            }
+            Self::Delete(Doomed { name, confirmation }) => {
+                confirmation.ask(&format!("the bucket {name} with all its keys"), name)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    async fn perform(self, client: &Client) -> Result<Vec<Row>, Failure> {
+        let policy = match self {
+            Self::Create(create) => create_bucket(client, create.policy()).await?,
+            Self::Update(update) => client.update_bucket(&update.name, update.changes()).await?,
+            Self::Truncate(Doomed { name, .. }) => client.truncate_bucket(&name).await?,
+            Self::Delete(Doomed { name, .. }) => {
+                client.delete_bucket(&name).await?;
+                return Ok(Vec::new());
+            }
+            Self::List => return list(client).await,
+        };
+        Ok(vec![Row::new(policy, &[])])
+    }
+}
+
+/// Lists the buckets even if their sizes are unavailable: the policies are needed most when a node is in trouble.
+async fn list(client: &Client) -> Result<Vec<Row>, Failure> {
+    let policies = client.buckets().await?.into_iter();
+    let sizes = client.bucket_sizes().await.unwrap_or_else(|error| {
+        output::note(&format!("the sizes are unknown: {error}"));
+        Vec::new()
+    });
+    Ok(policies.map(|policy| Row::new(policy, &sizes)).collect())
 }
 
 impl Create {
@@ -115,6 +201,10 @@ impl Create {
         let default = match self.n {
             Some(n) => Policy::default_bucket(n),
             None => default_policy(&self.name),
+        };
+        let siblings_max = match self.value_type {
+            Type::Set => SIBLINGS_CEILING,
+            Type::Bytes | Type::Counter => default.siblings_max,
         };
         Policy {
             name: self.name,
@@ -128,7 +218,10 @@ impl Create {
             durability: self.durability.into(),
             key_len_max: self.key_len_max.unwrap_or(default.key_len_max),
             value_len_max: self.value_len_max.unwrap_or(default.value_len_max),
-            siblings_max: self.siblings_max.unwrap_or(default.siblings_max),
+            siblings_max: self.siblings_max.unwrap_or(siblings_max),
+            ttl_ms: self.ttl.0,
+            ordered: self.ordered,
+            value_type: self.value_type.into(),
             ..default
         }
         .resolved()
@@ -171,33 +264,12 @@ impl From<Durability> for BucketDurability {
     }
 }
 
-const HEADINGS: [&str; 12] = [
-    "bucket",
-    "n",
-    "r",
-    "w",
-    "pr",
-    "pw",
-    "dw",
-    "strict",
-    "conflict",
-    "durability",
-    "key ≤",
-    "value ≤",
-];
-
-fn as_text(policies: &[Policy]) -> String {
-    let mut table = output::table(&HEADINGS);
-    for policy in policies {
-        let (name, n) = (policy.name.clone(), policy.n.to_string());
-        let mut row = vec![name, n, policy.r.to_string(), policy.w.to_string()];
-        row.extend([policy.pr, policy.pw, policy.dw].map(|number| number.to_string()));
-        row.push(if policy.is_strict() { "yes" } else { "no" }.to_owned());
-        row.push(output::conflict(policy.conflict));
-        row.push(output::durability(policy.durability).to_owned());
-        row.push(policy.key_len_max.to_string());
-        row.push(policy.value_len_max.to_string());
-        table.add_row(row);
+impl From<Type> for ValueType {
+    fn from(value_type: Type) -> Self {
+        match value_type {
+            Type::Bytes => Self::Bytes,
+            Type::Set => Self::Set,
+            Type::Counter => Self::Counter,
+        }
     }
-    table.to_string()
 }

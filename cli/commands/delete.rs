@@ -1,4 +1,4 @@
-//! `cartwheel delete BUCKET KEY`.
+//! `cartwheel delete BUCKET KEY` and `cartwheel delete BUCKET --prefix PREFIX`.
 
 use std::ffi::OsString;
 
@@ -8,13 +8,15 @@ use clap::Args;
 use serde::Serialize;
 
 use crate::arguments::Target;
-use crate::connection;
+use crate::confirmation::Confirmation;
 use crate::failure::Failure;
 use crate::output::{self, Format};
+use crate::removal::delete_keys;
 use crate::request_options::RequestOptions;
-use crate::tokens;
+use crate::usage_error::UsageError;
+use crate::{connection, tokens};
 
-/// Delete a key, or the values that a context covers
+/// Delete a key, the values that a context covers, or all keys with a prefix
 ///
 /// With --context, exactly the values that it covers are deleted: a value written later survives. Without it, the key
 /// is read first and its current values are deleted; the exit code is 1 if there are none. A delete leaves a tombstone
@@ -24,7 +26,18 @@ pub struct Delete {
     /// Bucket name
     bucket: String,
     /// Key, any bytes
-    key: OsString,
+    #[arg(required_unless_present = "prefix")]
+    key: Option<OsString>,
+    /// Delete only if the key has a value, and --context covers all its values; else the exit code is 3
+    #[arg(long, requires = "context")]
+    if_unchanged: bool,
+    /// Delete all keys with this prefix from an ordered bucket, one by one; with -o json: {"deleted":NUMBER}
+    ///
+    /// A value that is written meanwhile may survive. An interrupted delete can be repeated.
+    #[arg(long, value_name = "TEXT", conflicts_with_all = ["key", "context", "if_unchanged"])]
+    prefix: Option<OsString>,
+    #[command(flatten)]
+    confirmation: Confirmation,
     #[command(flatten)]
     options: RequestOptions,
 }
@@ -34,8 +47,16 @@ struct Report {
     context: String,
 }
 
+#[derive(Serialize)]
+struct PrefixReport {
+    deleted: u64,
+}
+
 impl Delete {
     pub fn run(self, target: &Target, format: Option<Format>) -> Result<(), Failure> {
+        if let Some(prefix) = &self.prefix {
+            return self.delete_prefix(&tokens::word(prefix.clone()), target, format);
+        }
         let deleted = connection::block_on(self.delete(target))?;
         let context = tokens::token(&deleted.context);
         match format {
@@ -45,14 +66,40 @@ impl Delete {
         }
     }
 
+    fn delete_prefix(
+        &self,
+        prefix: &[u8],
+        target: &Target,
+        format: Option<Format>,
+    ) -> Result<(), Failure> {
+        // An unset shell variable must not empty the bucket.
+        if prefix.is_empty() {
+            return Err(UsageError::EmptyPrefix.into());
+        }
+        let (name, shown) = (&self.bucket, output::readable(prefix));
+        self.confirmation.ask(
+            &format!("all keys of the bucket {name} that begin with {shown}"),
+            name,
+        )?;
+        let deleted = connection::block_on(async {
+            let bucket = target.connect().await?.bucket(name);
+            delete_keys(&bucket, bucket.scan().prefix(prefix).keys(), &self.options).await
+        })?;
+        let as_text = |report: &PrefixReport| format!("keys deleted: {}", report.deleted);
+        Ok(output::show(format, &PrefixReport { deleted }, as_text)?)
+    }
+
     async fn delete(&self, target: &Target) -> Result<Written, Failure> {
         let bucket = target.connect().await?.bucket(&self.bucket);
-        let key = tokens::word(self.key.clone());
+        let key = tokens::word(self.key.clone().unwrap_or_default());
         let context = match self.options.context() {
             Some(given) => given,
             None => self.read(&bucket, &key).await?,
         };
-        let request = self.options.delete(bucket.delete(key, context));
+        let mut request = self.options.delete(bucket.delete(key, context));
+        if self.if_unchanged {
+            request = request.if_unchanged();
+        }
         request.send().await.map_err(Failure::Write)
     }
 

@@ -3,19 +3,23 @@
 use std::ffi::OsString;
 use std::io::{self, IsTerminal};
 
-use cartwheel_client::{Object, Value};
+use cartwheel_client::{Object, Value, ValueType};
 use clap::Args;
 use serde::Serialize;
 
 use crate::arguments::Target;
 use crate::failure::Failure;
 use crate::output::{self, Format};
+use crate::policy::policy;
 use crate::request_options::ReadOptions;
 use crate::{connection, tokens};
 
 /// Read a key: its values and their context (vector clock)
 ///
-/// Prints the value unchanged; siblings each follow a header line. With -o json: {"values":[base64, …],
+/// Prints the value unchanged; siblings each follow a header line. A set is printed one element per line, escaped if
+/// it is not text, and a counter as its total.
+///
+/// With -o json: {"values":[base64, …],
 /// "content_types":[TYPE or null, …],"metadata":[[[NAME,VALUE], …], …],"context":TOKEN}, with a content
 /// type and metadata for each value. Pass the context to `put` or `delete` to replace or delete these
 /// values. The exit code is 1 if the key does not exist; the JSON has no values then.
@@ -44,11 +48,12 @@ struct Report {
 impl Get {
     pub fn run(self, target: &Target, format: Option<Format>) -> Result<(), Failure> {
         let key = tokens::word(self.key.clone());
-        let object = connection::block_on(self.read(target, &key))?;
+        let (object, value_type) = connection::block_on(self.read(target, &key, format))?;
         match format {
             Some(Format::Json) => output::json(&report(&object))?,
             Some(Format::Table) => output::line(&as_table(&object))?,
-            None => print_values(&object)?,
+            None if value_type == ValueType::Bytes => print_values(&object)?,
+            None => print_lines(&object)?,
         }
         if object.is_absent() {
             Err(Failure::not_found(self.bucket, &key, format))
@@ -57,10 +62,21 @@ impl Get {
         }
     }
 
-    async fn read(&self, target: &Target, key: &[u8]) -> Result<Object, Failure> {
+    /// Reads the key, and the type of its values if the output depends on the type.
+    async fn read(
+        &self,
+        target: &Target,
+        key: &[u8],
+        format: Option<Format>,
+    ) -> Result<(Object, ValueType), Failure> {
         let client = target.connect().await?;
         let request = client.bucket(&self.bucket).get(key);
-        Ok(self.options.read(request).send().await?)
+        let object = self.options.read(request).send().await?;
+        let value_type = match format.is_some() || object.is_absent() {
+            true => ValueType::default(),
+            false => policy(&client, &self.bucket).await?.value_type,
+        };
+        Ok((object, value_type))
     }
 }
 
@@ -92,6 +108,15 @@ fn as_table(object: &Object) -> String {
         ]);
     }
     format!("{table}\ncontext {}", tokens::token(&object.context))
+}
+
+/// Prints the elements of a set, or the total of a counter.
+fn print_lines(object: &Object) -> io::Result<()> {
+    let lines = object
+        .values
+        .iter()
+        .map(|value| output::readable(&value.bytes) + "\n");
+    output::raw(lines.collect::<String>().as_bytes())
 }
 
 /// Prints one value unchanged, or each sibling after a header with its length.

@@ -30,6 +30,10 @@ use crate::{connection, standard_streams, whole_number};
 /// An interrupted import can be repeated; with --resume it continues where it stopped. Values over
 /// the bucket's limit are skipped and named, and the exit code is 3. For a tree DIR, the import also
 /// reads DIR.rest.jsonl: attributes of files, as {"key":PATH,"content_type":TYPE}, and JSON lines.
+///
+/// In a bucket of sets, the values of a key are its elements. In a bucket of counters, the value is the total as decimal
+/// text: all owners of the key must be up, and the key is read first even with --blind. Imported values get the bucket's
+/// time to live.
 #[derive(Debug, Args)]
 #[command(after_help = HELP)]
 pub struct Import {
@@ -100,6 +104,7 @@ impl Import {
         let readings = self.start(source).await?;
         let writer = Writer {
             bucket: client.bucket(&self.bucket),
+            value_type: policy.value_type,
             blind: self.blind,
             only_missing: self.only_missing,
         };

@@ -1,23 +1,28 @@
 //! `cartwheel list BUCKET`.
 
+use std::ffi::OsString;
+
 use bytes::Bytes;
 use cartwheel::limits::LIST_LIMIT_MAX;
-use cartwheel_client::{Bucket, Page};
+use cartwheel_client::{Bucket, Error, Object, Scan, ScanPage};
 use clap::Args;
 use serde::Serialize;
 
 use crate::arguments::Target;
-use crate::connection;
 use crate::failure::Failure;
 use crate::output::{self, Format};
 use crate::policy::policy;
 use crate::tokens::{self, JsonKey};
-use crate::whole_number;
+use crate::{connection, whole_number};
 
-/// List the keys of a bucket in the order of their hashes
+/// The most keys of a page whose values are read too. It bounds the memory for large values.
+const ENTRIES_MAX: u32 = 100;
+
+/// List the keys of a bucket: in byte order if it is ordered, else in the order of their hashes
 ///
 /// Prints one key per line, escaped if it is not text. With -o json: {"keys":[…],"next":TOKEN or null,
-/// "incomplete":[partitions]}, where a key that is not text is {"base64":…}.
+/// "incomplete":[partitions]}, where a key that is not text is {"base64":…}; --delimiter adds "prefixes":[…], and
+/// --values adds "values":[[base64, …], …], a list for each key.
 #[derive(Debug, Args)]
 pub struct List {
     /// Bucket name
@@ -25,15 +30,44 @@ pub struct List {
     /// Maximum number of keys [default: all]
     #[arg(long, value_name = "NUMBER", value_parser = whole_number::from::<u64>(1))]
     limit: Option<u64>,
-    /// Position where an earlier listing of this bucket ended
+    /// Position where an earlier listing of this bucket ended; repeat its other options too
     #[arg(long, value_name = "TOKEN", value_parser = tokens::cursor)]
     cursor: Option<Bytes>,
+    /// Print the values after each key, separated by tabs and escaped if they are not text
+    #[arg(long)]
+    values: bool,
+    #[command(flatten)]
+    range: Range,
 }
 
-/// Result of the pages so far.
+// The options that need an ordered bucket.
+#[derive(Debug, Default, PartialEq, Eq, Args)]
+struct Range {
+    /// List only the keys with this prefix (ordered buckets)
+    #[arg(long, value_name = "TEXT")]
+    prefix: Option<OsString>,
+    /// Least key of the range (ordered buckets)
+    #[arg(long, value_name = "KEY")]
+    start: Option<OsString>,
+    /// Key before which the range ends (ordered buckets)
+    #[arg(long, value_name = "KEY")]
+    end: Option<OsString>,
+    /// Begin with the greatest key (ordered buckets)
+    #[arg(long)]
+    reverse: bool,
+    /// List the keys that contain this text after the prefix once, like a directory (ordered buckets)
+    #[arg(long, value_name = "TEXT")]
+    delimiter: Option<OsString>,
+}
+
+/// A key with its values, if they were read.
+type Entry = (Bytes, Vec<Bytes>);
+
+/// Result of the pages so far. Keys and prefixes are kept only for JSON.
 #[derive(Default)]
 struct Listing {
-    keys: Vec<Bytes>,
+    entries: Vec<Entry>,
+    prefixes: Vec<Bytes>,
     next: Option<Bytes>,
     incomplete: Vec<u16>,
 }
@@ -41,6 +75,10 @@ struct Listing {
 #[derive(Serialize)]
 struct Report<'a> {
     keys: Vec<JsonKey<'a>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    values: Option<Vec<Vec<String>>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    prefixes: Option<Vec<JsonKey<'a>>>,
     next: Option<String>,
     incomplete: &'a [u16],
 }
@@ -49,66 +87,160 @@ impl List {
     pub fn run(self, target: &Target, format: Option<Format>) -> Result<(), Failure> {
         connection::block_on(async {
             let client = target.connect().await?;
-            let bucket = client.bucket(&self.bucket);
-            let listing = self.list(&bucket, format).await?;
-            let partitions = listing.show(format)?;
+            let policy = policy(&client, &self.bucket).await?;
+            let in_order = policy.ordered || self.range != Range::default();
+            let listing = self
+                .list(&client.bucket(&self.bucket), in_order, format)
+                .await?;
+            self.show(&listing, format)?;
+            let partitions = listing.incomplete;
             if partitions.is_empty() {
                 return Ok(());
             }
-            let policy = policy(&client, &self.bucket).await?;
             let r = policy.r.without_zones(policy.n);
             Err(Failure::Incomplete { r, partitions })
         })
     }
 
     /// Fetches all pages. Lines are printed page by page, since there may be millions.
-    async fn list(&self, bucket: &Bucket, format: Option<Format>) -> Result<Listing, Failure> {
+    async fn list(
+        &self,
+        bucket: &Bucket,
+        in_order: bool,
+        format: Option<Format>,
+    ) -> Result<Listing, Failure> {
         let mut listing = Listing::default();
         let mut cursor = self.cursor.clone().unwrap_or_default();
         let mut left = self.limit.unwrap_or(u64::MAX);
+        let most = if self.values {
+            ENTRIES_MAX
+        } else {
+            LIST_LIMIT_MAX
+        };
         loop {
-            let limit = u32::try_from(left).unwrap_or(u32::MAX).min(LIST_LIMIT_MAX);
-            let page = bucket.list().cursor(cursor).limit(limit).page().await?;
-            left = left.saturating_sub(page.keys.len() as u64);
-            listing.next.clone_from(&page.next);
-            listing.add(page, format)?;
+            let limit = u32::try_from(left).unwrap_or(u32::MAX).min(most);
+            let page = match in_order {
+                true => {
+                    self.range
+                        .scan(bucket)
+                        .cursor(cursor)
+                        .limit(limit)
+                        .page()
+                        .await?
+                }
+                false => unordered_page(bucket, cursor, limit).await?,
+            };
+            let entries = self.entries(bucket, page.keys).await?;
+            left = left.saturating_sub((entries.len() + page.prefixes.len()) as u64);
+            listing.note_incomplete(page.incomplete);
+            if format == Some(Format::Json) {
+                listing.entries.extend(entries);
+                listing.prefixes.extend(page.prefixes);
+            } else {
+                output::raw(lines(entries, page.prefixes, self.range.reverse).as_bytes())?;
+            }
+            listing.next = page.next;
             match &listing.next {
                 Some(next) if left > 0 => cursor = next.clone(),
                 _ => return Ok(listing),
             }
         }
     }
-}
 
-impl Listing {
-    fn add(&mut self, page: Page, format: Option<Format>) -> Result<(), Failure> {
-        self.incomplete.extend(page.incomplete);
-        // A partition that spans several pages is reported once per page.
-        self.incomplete.dedup();
-        if format == Some(Format::Json) {
-            self.keys.extend(page.keys);
-            return Ok(());
+    /// With --values, reads the keys and leaves out the keys that no longer have a value.
+    async fn entries(&self, bucket: &Bucket, keys: Vec<Bytes>) -> Result<Vec<Entry>, Error> {
+        if !self.values {
+            return Ok(keys.into_iter().map(|key| (key, Vec::new())).collect());
         }
-        let lines = page.keys.iter().map(|key| output::readable(key) + "\n");
-        Ok(output::raw(lines.collect::<String>().as_bytes())?)
+        let values = |object: Object| {
+            object
+                .values
+                .into_iter()
+                .map(|value| value.bytes)
+                .collect::<Vec<_>>()
+        };
+        let entries = bucket.get_batch(keys).entries().await?.into_iter();
+        Ok(entries.map(|(key, object)| (key, values(object))).collect())
     }
 
-    /// Prints the remaining output and returns the partitions whose keys may be missing.
-    fn show(self, format: Option<Format>) -> Result<Vec<u16>, Failure> {
-        let next = self.next.as_deref().map(tokens::base64);
+    /// Prints the output that follows the last page.
+    fn show(&self, listing: &Listing, format: Option<Format>) -> Result<(), Failure> {
+        let next = listing.next.as_deref().map(tokens::base64);
         if format == Some(Format::Json) {
-            let keys = self.keys.iter().map(|key| JsonKey(key)).collect();
-            let incomplete = &self.incomplete;
+            let encoded = |(_, values): &Entry| {
+                values
+                    .iter()
+                    .map(|value| tokens::base64(value))
+                    .collect::<Vec<_>>()
+            };
+            let prefixes = listing.prefixes.iter().map(|prefix| JsonKey(prefix));
             output::json(&Report {
-                keys,
+                keys: listing
+                    .entries
+                    .iter()
+                    .map(|(key, _)| JsonKey(key))
+                    .collect(),
+                values: self
+                    .values
+                    .then(|| listing.entries.iter().map(encoded).collect()),
+                prefixes: self.range.delimiter.is_some().then(|| prefixes.collect()),
                 next,
-                incomplete,
+                incomplete: &listing.incomplete,
             })?;
         } else if let Some(next) = next {
             output::note(&format!("more keys: continue with --cursor {next}"));
         }
-        Ok(self.incomplete)
+        Ok(())
     }
+}
+
+impl Range {
+    fn scan(&self, bucket: &Bucket) -> Scan {
+        let bytes = |word: &Option<OsString>| tokens::word(word.clone().unwrap_or_default());
+        let scan = bucket
+            .scan()
+            .prefix(bytes(&self.prefix))
+            .delimiter(bytes(&self.delimiter));
+        let scan = scan.start(bytes(&self.start)).end(bytes(&self.end));
+        if self.reverse { scan.reverse() } else { scan }
+    }
+}
+
+impl Listing {
+    /// Adds partitions whose keys may be missing. Several pages may report the same partition.
+    fn note_incomplete(&mut self, partitions: Vec<u16>) {
+        self.incomplete.extend(partitions);
+        self.incomplete.sort_unstable();
+        self.incomplete.dedup();
+    }
+}
+
+async fn unordered_page(bucket: &Bucket, cursor: Bytes, limit: u32) -> Result<ScanPage, Error> {
+    let page = bucket.list().cursor(cursor).limit(limit).page().await?;
+    Ok(ScanPage {
+        keys: page.keys,
+        prefixes: Vec::new(),
+        next: page.next,
+        incomplete: page.incomplete,
+    })
+}
+
+/// The lines of a page, with its common prefixes in their places among the keys.
+fn lines(mut entries: Vec<Entry>, prefixes: Vec<Bytes>, reverse: bool) -> String {
+    if !prefixes.is_empty() {
+        entries.extend(prefixes.into_iter().map(|prefix| (prefix, Vec::new())));
+        entries.sort();
+        if reverse {
+            entries.reverse();
+        }
+    }
+    let line = |(key, values): &Entry| {
+        let cells = std::iter::once(key)
+            .chain(values)
+            .map(|cell| output::readable(cell));
+        cells.collect::<Vec<_>>().join("\t") + "\n"
+    };
+    entries.iter().map(line).collect()
 }
 
 #[cfg(test)]
@@ -118,14 +250,15 @@ mod tests {
     #[test]
     fn a_partition_that_spans_two_pages_is_incomplete_once() {
         let mut listing = Listing::default();
-        for incomplete in [vec![0, 1], vec![1, 2]] {
-            let page = Page {
-                keys: Vec::new(),
-                next: None,
-                incomplete,
-            };
-            listing.add(page, Some(Format::Json)).unwrap();
+        for incomplete in [vec![0, 1], vec![0, 1, 2]] {
+            listing.note_incomplete(incomplete);
         }
         assert_eq!(listing.incomplete, [0, 1, 2]);
+    }
+
+    #[test]
+    fn common_prefixes_are_printed_in_order_among_the_keys() {
+        let entries: Vec<Entry> = vec![("c".into(), vec!["x\ty".into()]), ("a".into(), Vec::new())];
+        assert_eq!(lines(entries, vec!["b/".into()], true), "c\tx\\ty\nb/\na\n");
     }
 }

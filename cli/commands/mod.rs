@@ -6,6 +6,7 @@ mod cert;
 mod check_config;
 mod cluster;
 mod completions;
+mod counter;
 mod counters;
 mod delete;
 mod dev;
@@ -23,6 +24,7 @@ mod repair;
 mod ring;
 mod salvage;
 mod serve;
+mod set;
 mod status;
 mod user;
 
@@ -44,6 +46,8 @@ pub enum Command {
     Put(OnCluster<put::Put>),
     Delete(OnCluster<delete::Delete>),
     List(OnCluster<list::List>),
+    Set(OnCluster<set::Set>),
+    Counter(OnCluster<counter::Counter>),
     Import(OnCluster<import::Import>),
     Export(OnCluster<export::Export>),
     Explain(OnCluster<explain::Explain>),
@@ -68,7 +72,7 @@ impl Command {
     /// Whether the command is useless without standard output.
     fn is_for_output(&self, format: Option<Format>) -> bool {
         match self {
-            Self::Serve(_) | Self::Dev(_) => false,
+            Self::Serve(_) | Self::Dev(_) | Self::Set(_) | Self::Counter(_) => false,
             Self::Put(_) | Self::Delete(_) | Self::Import(_) => format.is_some(),
             Self::Export(on) => format.is_some() || on.command.is_to_stream(),
             _ => true,
@@ -88,6 +92,8 @@ pub fn run(arguments: Arguments, extensions: Vec<Extension>) -> Result<(), Failu
         Command::Put(on) => with_rebuilds(on.command.run(&on.target, format), &on.target),
         Command::Delete(on) => with_rebuilds(on.command.run(&on.target, format), &on.target),
         Command::List(on) => with_rebuilds(on.command.run(&on.target, format), &on.target),
+        Command::Set(on) => with_rebuilds(on.command.run(&on.target), &on.target),
+        Command::Counter(on) => with_rebuilds(on.command.run(&on.target), &on.target),
         Command::Import(on) => on.command.run(&on.target, format),
         Command::Export(on) => with_rebuilds(on.command.run(&on.target, format), &on.target),
         Command::Explain(on) => on.command.run(&on.target, format),

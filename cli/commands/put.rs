@@ -12,13 +12,11 @@ use clap::Args;
 use serde::Serialize;
 
 use crate::arguments::Target;
-use crate::connection;
 use crate::failure::Failure;
 use crate::output::{self, Format};
-use crate::request_options::WriteOptions;
-use crate::standard_streams;
-use crate::tokens;
+use crate::request_options::{Expiry, WriteOptions};
 use crate::usage_error::UsageError;
+use crate::{connection, standard_streams, tokens};
 
 /// Write a value
 ///
@@ -40,6 +38,17 @@ pub struct Put {
     /// Media type stored with the value
     #[arg(long, value_name = "TYPE")]
     content_type: Option<String>,
+    /// Write only if the key has no value; else the exit code is 3
+    ///
+    /// Of many racing puts exactly one wins in a healthy cluster. Across a network partition two may win and become
+    /// siblings: a condition is no lock.
+    #[arg(long)]
+    if_absent: bool,
+    /// Write only if the key has a value, and --context covers all its values; else the exit code is 3
+    #[arg(long, requires = "context", conflicts_with = "if_absent")]
+    if_unchanged: bool,
+    #[command(flatten)]
+    expiry: Expiry,
     #[command(flatten)]
     options: WriteOptions,
 }
@@ -68,7 +77,13 @@ impl Put {
         if let Some(content_type) = &self.content_type {
             request = request.content_type(content_type);
         }
-        let written = self.options.put(request).send().await;
+        if self.if_absent {
+            request = request.if_absent();
+        }
+        if self.if_unchanged {
+            request = request.if_unchanged();
+        }
+        let written = self.options.put(self.expiry.put(request)).send().await;
         written.map_err(Failure::Write)
     }
 

@@ -12,6 +12,7 @@ mod journal;
 pub mod json_lines;
 mod line_file;
 mod lines;
+mod merging;
 mod new_file;
 mod position;
 mod progress;

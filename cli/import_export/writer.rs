@@ -1,13 +1,15 @@
 //! Writer of imported items, which replace the existing values of their keys.
 
 use cartwheel::message::client::RequestError;
-use cartwheel_client::{Bucket, Context, Error};
+use cartwheel_client::{Bucket, Context, Error, ValueType};
 
+use super::merging::{replace_counter, replace_set, total};
 use super::source::too_large;
 use super::{Item, ItemValue, Named, Outcome};
 
 pub struct Writer {
     pub bucket: Bucket,
+    pub value_type: ValueType,
     /// Whether keys are written without being read first.
     pub blind: bool,
     /// Whether keys that have a value keep it.
@@ -26,7 +28,23 @@ impl Writer {
     /// Writes one item and returns its outcome.
     pub async fn write(&self, item: Item) -> Outcome {
         let (name, bytes) = (item.name.clone(), item.len());
-        match self.replace(item).await {
+        let (bucket, only_missing) = (&self.bucket, self.only_missing);
+        let replaced = match self.value_type {
+            ValueType::Bytes => self.replace(item).await,
+            ValueType::Set => replace_set(bucket, item, self.blind, only_missing).await,
+            ValueType::Counter => {
+                match total(&item.values).and_then(|total| i64::try_from(total).ok()) {
+                    Some(wanted) => replace_counter(bucket, &item.key, wanted, only_missing).await,
+                    None => {
+                        return Outcome::Skipped(Named::new(
+                            name,
+                            "a counter has one value: a signed 64-bit number",
+                        ));
+                    }
+                }
+            }
+        };
+        match replaced {
             Ok(true) => Outcome::Transferred { bytes },
             Ok(false) => Outcome::Unchanged,
             Err(error) => refused(name, &error),

@@ -10,12 +10,15 @@ use futures::stream::BoxStream;
 use crate::batch::{DeleteBatch, DeleteItem, GetBatch, PutBatch, PutItem};
 use crate::client::Client;
 use crate::codec::{Json, Raw};
+use crate::counter::Counter;
 use crate::delete::Delete;
 use crate::error::Error;
 use crate::get::Get;
 use crate::list::List;
 use crate::object::Context;
 use crate::put::Put;
+use crate::scan::Scan;
+use crate::set::Set;
 use crate::shared::Target;
 use crate::typed::{Typed, Updated};
 
@@ -120,6 +123,21 @@ impl Bucket {
     /// Lists the keys, page by page.
     pub fn list(&self) -> List {
         List::new(self.target())
+    }
+
+    /// Lists the keys of an ordered bucket in byte order, by prefix or range.
+    pub fn scan(&self) -> Scan {
+        Scan::new(self.target())
+    }
+
+    /// The set under a key, in a bucket of sets.
+    pub fn set(&self, key: impl AsRef<[u8]>) -> Set {
+        Set::new(self.target(), Bytes::copy_from_slice(key.as_ref()))
+    }
+
+    /// The counter under a key, in a bucket of counters.
+    pub fn counter(&self, key: impl AsRef<[u8]>) -> Counter {
+        Counter::new(self.target(), Bytes::copy_from_slice(key.as_ref()))
     }
 
     /// Returns the partition and the owners (preference list) of a key.

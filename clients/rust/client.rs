@@ -6,11 +6,11 @@ use cartwheel_wire::bucket::Bucket as BucketPolicy;
 use cartwheel_wire::layout::EpochRecord;
 use cartwheel_wire::message::Message;
 use cartwheel_wire::message::client::{
-    BucketCreate, BucketList, Cluster, ClusterDescription, Counters, CountersDescription, Hints,
-    HintsDescription, Jobs, JobsChange, LayoutCancel, LayoutCommit, LayoutHistory, LayoutPlan,
-    LayoutStage, MemberChange, PlannedLayout, Repair, RepairDescription, RepairNow, Ring,
-    RingDescription, StagedChange, Status, StatusDescription, UserChange, UserDescription,
-    UserEdit, UserList,
+    BucketChange, BucketCreate, BucketEdit, BucketList, BucketSize, BucketSizes, BucketUpdate,
+    Cluster, ClusterDescription, Counters, CountersDescription, Hints, HintsDescription, Jobs,
+    JobsChange, LayoutCancel, LayoutCommit, LayoutHistory, LayoutPlan, LayoutStage, MemberChange,
+    PlannedLayout, Repair, RepairDescription, RepairNow, RequestError, Ring, RingDescription,
+    StagedChange, Status, StatusDescription, UserChange, UserDescription, UserEdit, UserList,
 };
 use cartwheel_wire::node::NodeId;
 use cartwheel_wire::version::RequestId;
@@ -54,6 +54,49 @@ impl Client {
     pub async fn buckets(&self) -> Result<Vec<BucketPolicy>, Error> {
         let buckets = self.ask(&BucketList {}).await?.into_iter();
         Ok(buckets.map(|description| description.bucket).collect())
+    }
+
+    /// Changes the policy of a bucket, and returns the new policy. A majority of the members must be up.
+    pub async fn update_bucket(
+        &self,
+        name: &str,
+        update: BucketUpdate,
+    ) -> Result<BucketPolicy, Error> {
+        named(
+            self.change_bucket(name, BucketEdit::Update(update)).await?,
+            name,
+        )
+    }
+
+    /// Deletes all keys of a bucket at once, and returns its policy with its new id. A majority of the members must be
+    /// up.
+    pub async fn truncate_bucket(&self, name: &str) -> Result<BucketPolicy, Error> {
+        named(self.change_bucket(name, BucketEdit::Truncate).await?, name)
+    }
+
+    /// Deletes a bucket with all its keys. A majority of the members must be up. The bucket `default` can't be deleted.
+    pub async fn delete_bucket(&self, name: &str) -> Result<(), Error> {
+        self.change_bucket(name, BucketEdit::Delete).await.map(drop)
+    }
+
+    /// Names the bucket by its id too, so that a retry never truncates or deletes a second time.
+    async fn change_bucket(
+        &self,
+        name: &str,
+        change: BucketEdit,
+    ) -> Result<Vec<BucketPolicy>, Error> {
+        let id = Some(named(self.buckets().await?, name)?.id);
+        let name = name.to_owned();
+        let buckets = self
+            .ask(&BucketChange { name, id, change })
+            .await?
+            .into_iter();
+        Ok(buckets.map(|description| description.bucket).collect())
+    }
+
+    /// Estimates the keys and bytes of each bucket, from a sample of one node's records. This may take a second.
+    pub async fn bucket_sizes(&self) -> Result<Vec<BucketSize>, Error> {
+        self.ask(&BucketSizes {}).await
     }
 
     /// Returns the status of one of the nodes. For a specific node, build a client with only that node's endpoint.
@@ -188,4 +231,15 @@ impl Client {
     pub fn new_request_id(&self) -> RequestId {
         self.0.exchange().settings.entropy.request_id()
     }
+}
+
+/// The bucket with this name, or the error that a node gives for an unknown bucket.
+fn named(buckets: Vec<BucketPolicy>, name: &str) -> Result<BucketPolicy, Error> {
+    let found = buckets.into_iter().find(|bucket| bucket.name == name);
+    found.ok_or_else(|| Error::Refused {
+        refusal: RequestError::UnknownBucket {
+            name: name.to_owned(),
+        },
+        attempts: Vec::new(),
+    })
 }

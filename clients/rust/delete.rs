@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel_wire::message::client::{Delete as DeleteMessage, Deleted, QuorumOptions};
+use cartwheel_wire::message::client::{Condition, Delete as DeleteMessage, Deleted, QuorumOptions};
 use cartwheel_wire::version::{RequestId, write_id};
 
 use crate::error::Error;
@@ -22,6 +22,7 @@ pub struct Delete {
     key: Bytes,
     context: Context,
     request_id: Option<RequestId>,
+    condition: Option<Condition>,
     options: QuorumOptions,
     timeout: Option<Duration>,
 }
@@ -36,6 +37,7 @@ impl Delete {
             key,
             context,
             request_id: None,
+            condition: None,
             options: QuorumOptions::default(),
             timeout: None,
         }
@@ -45,6 +47,13 @@ impl Delete {
     /// context is safe. Without a context, a late retry also removes values written after the first attempt.
     pub fn request_id(mut self, id: RequestId) -> Self {
         self.request_id = Some(id);
+        self
+    }
+
+    /// Deletes only if the key has a value, and the context covers all its values: see
+    /// [`Put::if_absent`](crate::Put::if_absent) for the promise.
+    pub fn if_unchanged(mut self) -> Self {
+        self.condition = Some(Condition::Unchanged);
         self
     }
 
@@ -58,7 +67,9 @@ impl Delete {
             context: self.context.to_bytes(),
             request: self.target.new_request_id(),
             options: self.options,
-            issued: exchange.clock().issue(), condition: None };
+            issued: exchange.clock().issue(),
+            condition: self.condition,
+        };
         if let Some(given) = self.request_id {
             message.request = write_id::of_delete(given, &message);
         }

@@ -8,6 +8,8 @@
 //!
 //! - Few connections carry many requests in flight, with replies in any order. A [`Client`] is cheap to
 //!   clone and meant to be shared.
+//! - Expiry ([`Put::ttl`]), conditional writes ([`Put::if_absent`]), keys in order ([`Bucket::scan`]), and values that
+//!   merge by themselves ([`Set`], [`Counter`]).
 //! - TLS, and logins by password or certificate: [`ClientBuilder::tls`], [`ClientBuilder::login`].
 //! - Every request ends before its deadline, with a reply or a typed [`Error`].
 //! - After a broken connection, an overloaded node or a missing quorum, a request is retried within its
@@ -67,6 +69,7 @@ mod codec;
 mod connect;
 mod connection;
 mod connection_error;
+mod counter;
 mod delete;
 mod directory;
 mod endpoints;
@@ -85,6 +88,8 @@ mod pool;
 mod put;
 mod restamping;
 mod route;
+mod scan;
+mod set;
 mod settings;
 mod shared;
 mod time_limit;
@@ -99,15 +104,18 @@ pub use builder::ClientBuilder;
 pub use client::Client;
 pub use connect::{Connect, Streams, TcpConnect};
 pub use connection_error::{BadAnswer, ConnectionError};
+pub use counter::{Counter, Increment};
 pub use delete::Delete;
 pub use error::Error;
 pub use get::Get;
 pub use list::{List, Page};
 pub use object::{Conflict, Context, Object, Value, Written};
 pub use put::Put;
+pub use scan::{Scan, ScanPage};
+pub use set::Set;
 
 pub use bytes::Bytes;
-pub use cartwheel_wire::bucket::{Bucket as BucketPolicy, BucketDurability};
+pub use cartwheel_wire::bucket::{Bucket as BucketPolicy, BucketDurability, ValueType};
 pub use cartwheel_wire::counters::{
     CoordinatorCounters, OutcomeCounters, OverloadCounters, ReplicaCounters, RequestCounters,
     ScrubCounters, SiblingCounters,
@@ -122,7 +130,8 @@ pub use cartwheel_wire::listing::CursorError;
 pub use cartwheel_wire::membership::MemberState;
 pub use cartwheel_wire::message::Message;
 pub use cartwheel_wire::message::client::{
-    ALL_BUCKETS, Grant, Password, Role, UserDescription, UserEdit,
+    ALL_BUCKETS, BucketSize, BucketUpdate, Condition, Grant, Password, Role, UserDescription,
+    UserEdit,
 };
 pub use cartwheel_wire::message::client::{
     ClockStatus, ClusterDescription, ClusterMember, ExtensionState, ExtensionStatus, MemberChange,

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel_wire::message::client::{Put as PutMessage, PutDone, QuorumOptions};
+use cartwheel_wire::message::client::{
+    Condition, Put as PutMessage, PutDone, QuorumOptions, Update,
+};
 use cartwheel_wire::version::{Attributes, RequestId, write_id};
 
 use crate::error::Error;
@@ -24,6 +26,9 @@ pub struct Put {
     attributes: Attributes,
     request_id: Option<RequestId>,
     first_attempt: bool,
+    ttl_ms: Option<u64>,
+    condition: Option<Condition>,
+    update: Option<Update>,
     options: QuorumOptions,
     timeout: Option<Duration>,
 }
@@ -41,9 +46,59 @@ impl Put {
             attributes: Attributes::default(),
             request_id: None,
             first_attempt: false,
+            ttl_ms: None,
+            condition: None,
+            update: None,
             options: QuorumOptions::default(),
             timeout: None,
         }
+    }
+
+    /// An operation on a set or a counter.
+    pub(crate) fn of_update(target: Target, key: Bytes, value: Bytes, update: Update) -> Self {
+        Self {
+            update: Some(update),
+            ..Self::new(target, key, value)
+        }
+    }
+
+    /// Replaces the quorum options and the timeout.
+    pub(crate) fn with_options(self, options: QuorumOptions, timeout: Option<Duration>) -> Self {
+        Self {
+            options,
+            timeout,
+            ..self
+        }
+    }
+
+    /// Sets the time to live, at least a millisecond. By default a value has the time to live of its bucket.
+    pub fn ttl(mut self, ttl: Duration) -> Self {
+        self.ttl_ms = Some(ttl_ms(ttl));
+        self
+    }
+
+    /// Keeps the value until it is replaced or deleted, even if its bucket has a time to live.
+    pub fn no_expiry(mut self) -> Self {
+        self.ttl_ms = Some(0);
+        self
+    }
+
+    /// Writes only if the key has no value; otherwise the put fails with
+    /// [`ConditionFailed`](crate::RequestError::ConditionFailed).
+    ///
+    /// A conditional write uses strict quorums, and one owner of the key decides it. In a healthy cluster exactly one
+    /// of many racing puts wins. Across a network partition, or when the deciding owner changes, two puts may win and
+    /// become siblings: a condition is no lock.
+    pub fn if_absent(mut self) -> Self {
+        self.condition = Some(Condition::Absent);
+        self
+    }
+
+    /// Writes only if the key has a value, and the put's [`context`](Self::context) covers all its values. The promise
+    /// is that of [`if_absent`](Self::if_absent).
+    pub fn if_unchanged(mut self) -> Self {
+        self.condition = Some(Condition::Unchanged);
+        self
     }
 
     /// Sets the context of the values to replace, from an earlier read or write.
@@ -107,7 +162,11 @@ impl Put {
             request: self.target.new_request_id(),
             attributes: boxed(self.attributes),
             options: self.options,
-            issued: exchange.clock().issue(), ttl_ms: None, condition: None, update: None };
+            issued: exchange.clock().issue(),
+            ttl_ms: self.ttl_ms,
+            condition: self.condition,
+            update: self.update,
+        };
         if let Some(given) = self.request_id {
             message.request = write_id::of_put(given, &message);
         }
@@ -118,6 +177,11 @@ impl Put {
         let (PutDone { context, explain }, route) = put.await?;
         Ok(Written::new(context, explain, route.is_in_doubt()))
     }
+}
+
+/// A time to live in milliseconds. The result is never zero, which would mean no expiry.
+pub(crate) fn ttl_ms(ttl: Duration) -> u64 {
+    u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX).max(1)
 }
 
 /// Boxes the attributes for the put message; `None` if they are empty.

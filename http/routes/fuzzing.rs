@@ -18,7 +18,8 @@ pub fn parse_parameters(text: &str) {
                 .filter_map(|route| route.parameters(uri.path()))
                 .count(),
         );
-        let _ = serde_urlencoded::from_str::<KeyQuery>(uri.query().unwrap_or_default());
+        let query = serde_urlencoded::from_str::<KeyQuery>(uri.query().unwrap_or_default());
+        let _ = query.map(|query| query.ttl_ms());
     }
     let headers = [AUTHORIZATION, HOST, ORIGIN].into_iter().zip(&mut lines);
     let headers: HeaderMap = headers

@@ -1,45 +1,20 @@
 //! Reads of the key-value API.
 
-use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
+use cartwheel::bucket::ValueType;
 use cartwheel::coordination::KeyRequest;
-use cartwheel::limits::LIST_LIMIT_MAX;
 use cartwheel::message::Message;
-use cartwheel::message::client::{
-    Get, Got, List, Locate, Located, QuorumOptions, RequestError, Sibling,
-};
+use cartwheel::message::client::{Get, Got, Locate, Located, QuorumOptions, RequestError, Sibling};
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Method, StatusCode};
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
 
-use super::options::{CONTEXT, KeyQuery, context_of, decoded, with_context};
-use super::values::{JsonKey, Values};
-use crate::body::{Response, response};
+use super::options::{CONTEXT, KeyQuery, context_of, with_context};
+use super::values::{Elements, Values};
+use crate::body::{JSON, Response, response};
 use crate::call::Call;
 use crate::problem::Problem;
 use crate::route::{Action, Content, Route};
 
 pub const KEY_PATH: &str = "/v1/buckets/{bucket}/keys/{key}";
-
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-struct ListQuery {
-    /// The field `next` of the previous page.
-    #[serde(default)]
-    cursor: String,
-    /// The most keys of the page.
-    limit: Option<u32>,
-}
-
-/// Keys in the order of their hashes. A page may be empty although further pages follow.
-#[derive(Serialize, JsonSchema)]
-struct Page {
-    keys: Vec<JsonKey>,
-    /// The cursor of the next page; null on the last page.
-    next: Option<String>,
-    /// The partitions for which too few owners replied: their keys may be missing.
-    incomplete: Vec<u16>,
-}
 
 pub fn routes() -> Vec<Route> {
     let get = |path, summary, kind, handler| {
@@ -53,7 +28,7 @@ pub fn routes() -> Vec<Route> {
         .header(CONTEXT, "A context whose writes the read must see.")
         .responds(
             200,
-            "The value with its content type, and the header Cartwheel-Context.",
+            "The value with its content type, and the headers Cartwheel-Context and ETag. In JSON, a set is {\"elements\": [...], \"context\": ...}, and a counter is a number.",
             Content::of("*/*"),
         )
         .responds(
@@ -66,14 +41,6 @@ pub fn routes() -> Vec<Route> {
             "The key or the bucket does not exist; the title says which.",
             None,
         ),
-        get(
-            "/v1/buckets/{bucket}/keys",
-            "List keys",
-            List::KIND,
-            |call| Box::pin(list(call)),
-        )
-        .query::<ListQuery>()
-        .replies::<Page>(),
         get(
             "/api/v1/buckets/{bucket}/keys/{key}",
             "Read a key with the coordinator's trace",
@@ -93,7 +60,7 @@ pub fn routes() -> Vec<Route> {
     ]
 }
 
-/// Reads a key. A record that is too large for one reply gives some of its siblings, and true.
+/// Reads the key of the path: see [`fetch`].
 async fn get(call: &Call<'_>, explain: bool) -> Result<(Got, bool), Problem> {
     let query: KeyQuery = call.query()?;
     let options = QuorumOptions {
@@ -106,9 +73,14 @@ async fn get(call: &Call<'_>, explain: bool) -> Result<(Got, bool), Problem> {
         context: context_of(call)?,
         options,
     };
+    fetch(call, get, query.timeout_ms).await
+}
+
+/// Sends a get. A record that is too large for one reply gives some of its siblings, and true.
+pub async fn fetch(call: &Call<'_>, get: Get, timeout_ms: u32) -> Result<(Got, bool), Problem> {
     match call
         .gateway
-        .request(&call.caller, KeyRequest::Get(get), false, query.timeout_ms)
+        .request(&call.caller, KeyRequest::Get(get), false, timeout_ms)
         .await
     {
         Ok(reply) => Ok((
@@ -140,9 +112,19 @@ async fn read(call: Call<'_>) -> Result<Response, Problem> {
         },
         has_more,
     ) = get(&call, false).await?;
+    let value_type = call
+        .gateway
+        .bucket(&call.bucket)
+        .map(|bucket| bucket.value_type);
     let response = match &values[..] {
         [] => {
             Problem::new(StatusCode::NOT_FOUND, "NotFound", "the key has no value").into_response()
+        }
+        elements if value_type == Some(ValueType::Set) && !has_more => {
+            call.ok(&Elements::new(elements, &context))?
+        }
+        [total] if value_type == Some(ValueType::Counter) => {
+            response(StatusCode::OK, JSON, total.value.clone())
         }
         [Sibling { value, attributes }] if !has_more => {
             let mut response = response(
@@ -188,21 +170,4 @@ async fn locate(call: Call<'_>) -> Result<Response, Problem> {
             key,
         })
         .await?)
-}
-
-async fn list(call: Call<'_>) -> Result<Response, Problem> {
-    let ListQuery { cursor, limit } = call.query()?;
-    let cursor = decoded(&BASE64_URL_SAFE_NO_PAD, cursor.as_bytes(), "the cursor")?;
-    let listed = call
-        .ask(&List {
-            bucket: call.bucket.clone(),
-            cursor,
-            limit: limit.unwrap_or(LIST_LIMIT_MAX),
-        })
-        .await?;
-    call.ok(&Page {
-        keys: listed.keys.iter().map(|key| JsonKey::new(key)).collect(),
-        next: (!listed.next.is_empty()).then(|| BASE64_URL_SAFE_NO_PAD.encode(&listed.next)),
-        incomplete: listed.incomplete,
-    })
 }

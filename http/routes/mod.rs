@@ -1,13 +1,17 @@
 //! The table of routes.
 
 mod admin;
+mod buckets;
+mod conditions;
 mod console;
 #[cfg(feature = "fuzzing")]
 pub mod fuzzing;
 mod health;
 mod keys;
+mod listing;
 mod new_bucket;
 mod options;
+mod updates;
 mod values;
 mod writes;
 
@@ -33,9 +37,12 @@ pub static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
     let groups = [
         keys::routes(),
         writes::routes(),
+        updates::routes(),
+        listing::routes(),
         health::routes(),
         admin::queries(),
         admin::commands(),
+        buckets::routes(),
         console::routes(),
         vec![document],
     ];

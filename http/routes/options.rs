@@ -4,13 +4,14 @@ use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD, Engine};
 use bytes::Bytes;
 use cartwheel::message::client::QuorumOptions;
 use cartwheel::quorum::QuorumKind;
-use hyper::header::HeaderValue;
+use hyper::header::{ETAG, HeaderValue};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
 use crate::body::Response;
 use crate::call::Call;
 use crate::problem::Problem;
+use crate::ttl::Ttl;
 
 pub const CONTEXT: &str = "cartwheel-context";
 
@@ -33,13 +34,15 @@ pub struct KeyQuery {
     notfound_ok: bool,
     /// The timeout in milliseconds, at most 60000; zero is the node's default.
     pub timeout_ms: u32,
+    /// The time to live of a write, such as `30m`, or `never`. The default is that of the bucket.
+    ttl: Option<String>,
     /// The encoding of the key in the path, for keys such as `..`, which clients remove from a path.
     encoding: Option<Encoding>,
 }
 
 #[derive(Clone, Copy, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
-enum Encoding {
+pub enum Encoding {
     Base64url,
 }
 
@@ -63,6 +66,12 @@ impl KeyQuery {
             notfound_ok,
             explain: false,
         }
+    }
+
+    pub fn ttl_ms(&self) -> Result<Option<u64>, Problem> {
+        let ttl = self.ttl.as_deref().map(str::parse::<Ttl>).transpose();
+        let ttl = ttl.map_err(|error| Problem::bad_request(error.to_string()))?;
+        Ok(ttl.map(|ttl| ttl.0))
     }
 
     pub fn key(&self, call: &Call<'_>) -> Result<Bytes, Problem> {
@@ -90,7 +99,15 @@ pub fn context_of(call: &Call<'_>) -> Result<Bytes, Problem> {
 }
 
 pub fn with_context(mut response: Response, context: &[u8]) -> Response {
-    if let Ok(value) = HeaderValue::try_from(BASE64_STANDARD.encode(context)) {
+    let text = BASE64_STANDARD.encode(context);
+    let has_value = !response.status().is_client_error();
+    if let Some(tag) = HeaderValue::try_from(format!("\"{text}\""))
+        .ok()
+        .filter(|_| has_value)
+    {
+        response.headers_mut().insert(ETAG, tag);
+    }
+    if let Ok(value) = HeaderValue::try_from(text) {
         response.headers_mut().insert(CONTEXT, value);
     }
     response

@@ -1,9 +1,13 @@
 //! Values and keys in JSON.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
+use bytes::Bytes;
 use cartwheel::message::client::{Explain, Sibling};
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
+
+use super::options::decoded;
+use crate::problem::Problem;
 
 /// The values of a key.
 #[derive(Serialize, JsonSchema)]
@@ -42,8 +46,28 @@ impl Values {
     }
 }
 
-/// A key as text, or in base64 if it is not UTF-8.
+/// The elements of a set, in byte order.
 #[derive(Serialize, JsonSchema)]
+pub struct Elements {
+    elements: Vec<JsonKey>,
+    /// The context that covers these elements: a delete with it removes them.
+    context: String,
+}
+
+impl Elements {
+    pub fn new(elements: &[Sibling], context: &[u8]) -> Self {
+        Self {
+            elements: elements
+                .iter()
+                .map(|element| JsonKey::new(&element.value))
+                .collect(),
+            context: BASE64_STANDARD.encode(context),
+        }
+    }
+}
+
+/// A key or an element of a set: as text, or in base64 if it is not UTF-8.
+#[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(untagged)]
 pub enum JsonKey {
     Text(String),
@@ -51,6 +75,13 @@ pub enum JsonKey {
 }
 
 impl JsonKey {
+    pub fn into_bytes(self) -> Result<Bytes, Problem> {
+        match self {
+            Self::Text(text) => Ok(text.into()),
+            Self::Binary { base64 } => decoded(&BASE64_STANDARD, base64.as_bytes(), "the element"),
+        }
+    }
+
     pub fn new(key: &[u8]) -> Self {
         std::str::from_utf8(key).map_or_else(
             |_| Self::Binary {

@@ -9,18 +9,19 @@ use cartwheel_wire::version::{Attributes, Issued, RequestId, Stamp, write_id};
 use hyper::{Method, StatusCode};
 use xxhash_rust::xxh3::xxh3_128;
 
+use super::conditions::{condition_and_context, described};
 use super::keys::KEY_PATH;
-use super::options::{CONTEXT, KeyQuery, context_of, with_context};
+use super::options::{CONTEXT, KeyQuery, with_context};
 use crate::body::Response;
 use crate::call::Call;
 use crate::problem::Problem;
 use crate::route::{Action, Content, Route};
 
-const IDEMPOTENCY_KEY: &str = "idempotency-key";
+pub const IDEMPOTENCY_KEY: &str = "idempotency-key";
 
 pub fn routes() -> Vec<Route> {
     let write = |method, summary, action| {
-        Route::new(method, KEY_PATH, summary, action)
+        described(Route::new(method, KEY_PATH, summary, action))
             .query::<KeyQuery>()
             .header(
                 CONTEXT,
@@ -60,15 +61,20 @@ async fn put(mut call: Call<'_>) -> Result<Response, Problem> {
             metadata: Vec::new(),
         })
     };
+    let (condition, context) = condition_and_context(&call)?;
     let mut put = Put {
         bucket: call.bucket.clone(),
         key: query.key(&call)?,
-        context: context_of(&call)?,
+        context,
         attributes: call.header("content-type")?.map(attributes),
         value: call.bytes(VALUE_LEN_CEILING as usize).await?,
         request: RequestId(rand::random()),
         options: query.options().for_write(),
-        issued: Some(issue(&call)), ttl_ms: None, condition: None, update: None };
+        issued: Some(issue(&call)),
+        ttl_ms: query.ttl_ms()?,
+        condition,
+        update: None,
+    };
     let given = given_id(&call)?;
     put.request = given.map_or(put.request, |given| write_id::of_put(given, &put));
     write(
@@ -83,13 +89,16 @@ async fn put(mut call: Call<'_>) -> Result<Response, Problem> {
 async fn delete(call: Call<'_>) -> Result<Response, Problem> {
     check_headers(&call)?;
     let query: KeyQuery = call.query()?;
+    let (condition, context) = condition_and_context(&call)?;
     let mut delete = Delete {
         bucket: call.bucket.clone(),
         key: query.key(&call)?,
-        context: context_of(&call)?,
+        context,
         request: RequestId(rand::random()),
         options: query.options().for_write(),
-        issued: Some(issue(&call)), condition: None };
+        issued: Some(issue(&call)),
+        condition,
+    };
     let given = given_id(&call)?;
     delete.request = given.map_or(delete.request, |given| write_id::of_delete(given, &delete));
     write(
@@ -102,33 +111,27 @@ async fn delete(call: Call<'_>) -> Result<Response, Problem> {
 }
 
 /// Refuses headers that would change the meaning of a write if they were ignored.
-fn check_headers(call: &Call<'_>) -> Result<(), Problem> {
-    let unsupported = [
-        "if-match",
-        "if-none-match",
-        "if-unmodified-since",
-        "content-range",
-        "content-encoding",
-    ];
+pub fn check_headers(call: &Call<'_>) -> Result<(), Problem> {
+    let unsupported = ["if-unmodified-since", "content-range", "content-encoding"];
     match unsupported
         .into_iter()
         .find(|name| call.head.headers.contains_key(*name))
     {
         Some(name) => Err(Problem::bad_request(format!(
-            "the header {name} is not supported: a write has no condition, and stores its whole body as it is"
+            "the header {name} is not supported: a write has no condition on time, and stores its whole body as it is"
         ))),
         None => Ok(()),
     }
 }
 
-fn issue(call: &Call<'_>) -> Issued {
+pub fn issue(call: &Call<'_>) -> Issued {
     Issued {
         stamp: Stamp::next(call.gateway.time(), Stamp::ZERO),
         is_final: false,
     }
 }
 
-fn given_id(call: &Call<'_>) -> Result<Option<RequestId>, Problem> {
+pub fn given_id(call: &Call<'_>) -> Result<Option<RequestId>, Problem> {
     let text = call
         .header(IDEMPOTENCY_KEY)?
         .filter(|text| !text.is_empty());
@@ -137,7 +140,7 @@ fn given_id(call: &Call<'_>) -> Result<Option<RequestId>, Problem> {
 
 /// Sends a write, and sends it once more if it has lost to a later stamp. A node can't tell the first request with an
 /// idempotency key from a retry, so each counts as `repeated`.
-async fn write(
+pub async fn write(
     call: &Call<'_>,
     mut request: KeyRequest,
     repeated: bool,

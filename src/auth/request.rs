@@ -18,6 +18,8 @@ pub fn bucket_of(kind: Kind, body: &[u8]) -> Result<Option<String>, RequestError
         Locate::KIND => decode(kind, body).map(|Locate { bucket, .. }| bucket),
         Tombstone::KIND => decode(kind, body).map(|Tombstone { bucket, .. }| bucket),
         BucketCreate::KIND => decode(kind, body).map(|BucketCreate { bucket }| bucket.name),
+        BucketChange::KIND => decode(kind, body).map(|BucketChange { name, .. }| name),
+        Scan::KIND => decode(kind, body).map(|Scan { bucket, .. }| bucket),
         _ => return Ok(None),
     };
     bucket.map(Some).map_err(|error| RequestError::Malformed {
@@ -31,6 +33,7 @@ pub fn audited(kind: Kind, body: &[u8]) -> Option<String> {
     let entry = kind.entry().filter(|entry| entry.access == Access::Write)?;
     let command = match kind {
         BucketCreate::KIND => shown::<BucketCreate>(body),
+        BucketChange::KIND => shown::<BucketChange>(body),
         JobsChange::KIND => shown::<JobsChange>(body),
         LayoutCommit::KIND => shown::<LayoutCommit>(body),
         LayoutStage::KIND => shown::<LayoutStage>(body),

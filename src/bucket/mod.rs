@@ -2,5 +2,5 @@
 
 mod sync_requests;
 
-pub use cartwheel_wire::bucket::{Bucket, BucketDurability, BucketError, is_plain_name};
+pub use cartwheel_wire::bucket::{Bucket, BucketDurability, BucketError, ValueType, is_plain_name};
 pub use sync_requests::{SyncOutcome, SyncRequests};

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::bucket::Bucket;
 use crate::entropy::Entropy;
+use crate::failpoints::{self, PlantedBug};
 use crate::key::BucketId;
 use crate::layout::Epoch;
 use crate::limits::BUCKETS_MAX;
@@ -50,7 +51,7 @@ impl Ring {
         if self.buckets().count() >= BUCKETS_MAX {
             return Err(bad(format!("limit of {BUCKETS_MAX} buckets reached")));
         }
-        bucket.id = self.fresh_id(entropy);
+        bucket.id = self.fresh_id(bucket.ordered, entropy);
         let next = epoch.revised(|metadata| metadata.buckets.push(bucket));
         Ok(NewBucket::Next(next))
     }
@@ -75,10 +76,83 @@ impl Ring {
         epochs.try_for_each(|epoch| has_majority(epoch, saved))
     }
 
-    fn fresh_id(&self, entropy: &mut dyn Entropy) -> BucketId {
+    /// The layout in which the bucket with this id is changed; `None` if nothing is left to do.
+    pub fn with_changed_bucket(
+        &self,
+        name: &str,
+        id: BucketId,
+        change: BucketEdit,
+        entropy: &mut dyn Entropy,
+    ) -> Result<Option<Epoch>, RequestError> {
+        let (epoch, bad) = (&self.layout.state().epoch, |cause: String| {
+            RequestError::BadBucket { cause }
+        });
+        let Some(bucket) = self.bucket_of(id).filter(|bucket| bucket.name == name) else {
+            let is_done = self.is_deleted(id) && !matches!(change, BucketEdit::Update(_));
+            return if is_done {
+                Ok(None)
+            } else {
+                Err(RequestError::UnknownBucket {
+                    name: name.chars().take(BUCKET_NAME_LEN_MAX).collect(),
+                })
+            };
+        };
+        let next = match change {
+            BucketEdit::Update(update) => Some(update.applied_to(bucket)),
+            BucketEdit::Truncate => Some(Bucket {
+                id: self.fresh_id(bucket.ordered, entropy),
+                ..Bucket::clone(bucket)
+            }),
+            BucketEdit::Delete if name == "default" => {
+                return Err(bad(
+                    "every cluster has the bucket `default`: truncate it instead".to_owned(),
+                ));
+            }
+            BucketEdit::Delete => None,
+        };
+        if let Some(next) = &next {
+            if *next == **bucket {
+                return Ok(None);
+            }
+            next.check(epoch.members.len().max(next.n.into()))
+                .map_err(|error| bad(error.to_string()))?;
+        }
+        Ok(Some(epoch.revised(|metadata| {
+            metadata.buckets.retain(|bucket| bucket.id != id);
+            if next.as_ref().is_none_or(|next| next.id != id) {
+                metadata
+                    .deleted
+                    .drain(..(metadata.deleted.len() + 1).saturating_sub(DELETED_BUCKETS_MAX));
+                metadata.deleted.push(id);
+            }
+            metadata.buckets.extend(next);
+        })))
+    }
+
+    /// An id that no bucket has or had, with the bit that the fewest buckets have.
+    fn fresh_id(&self, is_ordered: bool, entropy: &mut dyn Entropy) -> BucketId {
+        if let Some(id) = self
+            .last_deleted()
+            .filter(|_| failpoints::is_planted(PlantedBug::TakeInADeletedBucket))
+        {
+            return id;
+        }
+        // A deleted bucket's bit stays in leaves that have other records.
+        let deleted = self.layout.state().epoch.metadata.deleted.iter().copied();
+        let ids: Vec<_> = self
+            .buckets()
+            .flat_map(|bucket| [bucket.id; 2])
+            .chain(deleted.rev().take(16))
+            .collect();
+        let position = (0..u32::BITS)
+            .min_by_key(|position| ids.iter().filter(|id| id.bit() == 1 << position).count());
         loop {
-            let id = BucketId((entropy.next_u64() >> 32) as u32);
-            if self.bucket_of(id).is_none() {
+            let id = BucketId::drawn(
+                (entropy.next_u64() >> 32) as u32,
+                is_ordered,
+                position.unwrap_or(0),
+            );
+            if self.bucket_of(id).is_none() && !self.is_deleted(id) {
                 return id;
             }
         }

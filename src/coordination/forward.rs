@@ -14,6 +14,8 @@ use crate::time::Moment;
 pub(super) struct Forwarding {
     request: EncodedRequest,
     is_write: bool,
+    /// Whether the first owner that is up must get the request, because that owner decides its condition.
+    is_conditional: bool,
     /// Whether the client may have sent the request before, to any node.
     repeated: bool,
     tried: Places,
@@ -38,6 +40,7 @@ impl Forwarding {
         let mut forward = Self {
             request: key_request.encoded(),
             is_write: key_request.is_write(),
+            is_conditional: key_request.condition().is_some(),
             repeated,
             tried: Places::default(),
             in_flight: Places::default(),
@@ -146,6 +149,9 @@ impl Forwarding {
             if self.send(owner, step) {
                 return true;
             }
+            if self.is_conditional && self.credits_spent {
+                break;
+            }
         }
         false
     }
@@ -158,6 +164,15 @@ impl Forwarding {
             (state, !step.common.replica_set.is_near(*place), latency)
         };
         let untried = step.common.replica_set.readers().without(self.tried);
+        if self.is_conditional {
+            let is_down = |place: &usize| {
+                step.peers
+                    .detector
+                    .state(step.common.replica_set.node(*place))
+                    == PeerState::Down
+            };
+            return untried.iter().min_by_key(is_down);
+        }
         untried.iter().min_by_key(rank)
     }
 

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::blind_put::NextWrite;
 use super::effect::Effect;
 use super::forward::Forwarding;
 use super::latency::ObservedP95;
@@ -12,6 +11,7 @@ use super::options::CoordinatorOptions;
 use super::peers::{PeerCredits, Peers};
 use super::plan::{Plan, Work, options};
 use super::read::Read;
+use super::read_first::NextWrite;
 use super::request::ClientRequest;
 use super::slab::Slab;
 use super::step::{Common, Step};
@@ -320,7 +320,7 @@ impl<C> Coordinator<C> {
         self.end_step(id, now, effects);
     }
 
-    /// Frees the memory that an operation no longer needs, and starts the write of a blind put after its read.
+    /// Frees the memory that an operation no longer needs, and starts the write of a request that reads first after its read.
     fn end_step(&mut self, id: OperationId, now: Moment, effects: &mut Vec<Effect<C>>) {
         let Some(operation) = self.operations.get_mut(id) else {
             return;
@@ -337,7 +337,7 @@ impl<C> Coordinator<C> {
         }
     }
 
-    /// Starts the write of a blind put whose read is over.
+    /// Starts the write of a request that reads first whose read is over.
     fn write(&mut self, next: NextWrite<C>, now: Moment, effects: &mut Vec<Effect<C>>) {
         let NextWrite { mut common, write } = next;
         if common.deadline <= now
@@ -363,6 +363,7 @@ impl<C> Coordinator<C> {
             target,
             quorum,
             needs_silent,
+            time,
             work,
         } = plan;
         let view = self.ring.layout().view();
@@ -374,6 +375,7 @@ impl<C> Coordinator<C> {
         let common = Common {
             explain,
             needs_silent,
+            time,
             held: request.key_request.len(),
             ..Common::new(request.client, kind, target, view, quorum, times)
         };
@@ -385,7 +387,7 @@ impl<C> Coordinator<C> {
                 State::Read(Box::new(Read::start(seen.history, notfound_ok, step)))
             }
             Work::Write(write) => State::Write(Write::start(write, repeated, step)),
-            Work::BlindPut(put) => State::Read(Box::new(Read::start_for(put, step))),
+            Work::ReadFirst(put) => State::Read(Box::new(Read::start_for(put, step))),
             Work::Forward => State::Forward(Forwarding::start(&key_request, repeated, step)),
         });
     }

@@ -16,7 +16,6 @@
 //! that replica is in flight. After replying to the client, an operation stays until none of its requests is in flight:
 //! late replies still trigger read repair, and credits are released exactly once.
 
-mod blind_put;
 mod corrupt_repair;
 mod counting;
 mod deadline;
@@ -37,6 +36,7 @@ mod plan;
 mod rank;
 mod reachable;
 mod read;
+mod read_first;
 mod read_merge;
 mod read_repair;
 mod read_reply;
@@ -46,6 +46,7 @@ mod slab;
 mod stamping;
 mod step;
 mod stopwatch;
+mod terms;
 mod write;
 
 pub use deadline::{check_forwarded_write, time_to_answer};

@@ -145,7 +145,7 @@ impl Peers {
         self.credits.iter().map(|(&node, credits)| (node, *credits))
     }
 
-    fn is_linked(&self, node: NodeId) -> bool {
+    pub(super) fn is_linked(&self, node: NodeId) -> bool {
         self.detector.check(node) != Err(Away::Unlinked)
     }
 

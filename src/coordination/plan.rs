@@ -2,6 +2,7 @@
 
 use super::machine::Coordinator;
 use super::request::{ClientRequest, KeyRequest};
+use super::terms::terms_of;
 use crate::failpoints::{self, PlantedBug};
 use crate::limits::{ATTRIBUTES_LEN_MAX, OPERATION_BYTES_MAX, OPERATIONS_MAX};
 use crate::message::client::{Delete, Get, Put, QuorumOptions, RequestError};
@@ -17,14 +18,16 @@ pub(super) struct Plan {
     pub(super) quorum: Quorum,
     /// Whether the quorum can't be met without silent peers.
     pub(super) needs_silent: bool,
+    /// The cluster time.
+    pub(super) time: WallTime,
     pub(super) work: Work,
 }
 
 pub(super) enum Work {
     Read(Context),
     Write(Box<ClientWrite>),
-    /// A put without a context in a bucket that refuses conflicts.
-    BlindPut(Box<ClientWrite>),
+    /// A conditional write, a remove from a set, or a put without a context in a bucket that refuses conflicts.
+    ReadFirst(Box<ClientWrite>),
     Forward,
 }
 
@@ -34,7 +37,8 @@ impl Work {
         match self {
             Self::Read(_) => quorum.reads_from_fallbacks(),
             Self::Write(_) => quorum.writes_to_fallbacks(),
-            Self::BlindPut(_) | Self::Forward => false,
+            Self::ReadFirst(_) => quorum.reads_from_fallbacks() && quorum.writes_to_fallbacks(),
+            Self::Forward => false,
         }
     }
 
@@ -43,7 +47,7 @@ impl Work {
         match self {
             Self::Read(_) => quorum.pr,
             Self::Write(_) | Self::Forward => quorum.pw,
-            Self::BlindPut(_) => quorum.pw.max(quorum.pr),
+            Self::ReadFirst(_) => quorum.pw.max(quorum.pr),
         }
     }
 
@@ -53,7 +57,7 @@ impl Work {
         match self {
             Self::Read(_) => quorum.read_quorum(),
             Self::Write(_) | Self::Forward => write,
-            Self::BlindPut(_) => write.max(quorum.read_quorum()),
+            Self::ReadFirst(_) => write.max(quorum.read_quorum()),
         }
     }
 
@@ -76,17 +80,22 @@ impl Work {
         match self {
             Self::Read(_) => [quorum.r; 2],
             Self::Write(_) | Self::Forward => [quorum.w; 2],
-            Self::BlindPut(_) => [quorum.r, quorum.w],
+            Self::ReadFirst(_) => [quorum.r, quorum.w],
         }
     }
 }
 
 /// The options that apply to the request.
 pub(super) fn options(key_request: &KeyRequest) -> QuorumOptions {
-    match key_request {
+    let options = match key_request {
         KeyRequest::Get(get) => get.options.for_read(),
         KeyRequest::Put(put) => put.options.for_write(),
         KeyRequest::Delete(delete) => delete.options.for_write(),
+    };
+    // A fallback can't tell whether a condition holds.
+    QuorumOptions {
+        strict: options.strict || key_request.condition().is_some(),
+        ..options
     }
 }
 
@@ -109,7 +118,9 @@ impl<C> Coordinator<C> {
         // For a forwarded request, the local zone is that of the node that the client contacted.
         let node = request.forwarded_by.unwrap_or(self.node);
         target.zones = self.zones(&target, &quorum, node);
-        let mut work = self.work(request, &target, wall)?;
+        let time =
+            Option::as_ref(&self.clocks).map_or(wall, |clocks| clocks.cluster_time(now, wall));
+        let mut work = self.work(request, &target, (wall, time))?;
         if request.deadline <= now {
             // The request has expired: the client may already have retried it and received a reply.
             return Err(RequestError::TimedOut {
@@ -122,21 +133,25 @@ impl<C> Coordinator<C> {
         // The forwarding node may be in another phase of a layout change.
         let is_owner = target.readers().contains(&self.node)
             || forwarded && target.owners().contains(&self.node);
-        if is_owner || self.is_in_charge(&target, work.allows_fallbacks(&quorum), forwarded) {
+        let defers = key_request.condition().is_some() && !forwarded && !self.decides(&target);
+        if !defers
+            && (is_owner || self.is_in_charge(&target, work.allows_fallbacks(&quorum), forwarded))
+        {
             let needs_silent = self.check_quorum(&target, &work, &quorum)?;
-            if matches!(key_request, KeyRequest::Put(_)) {
-                self.check_disks(&target, &quorum)?;
-            }
-            if matches!(work, Work::Write(_)) && target.bucket.conflict == ConflictRule::Lww {
-                self.check_clock(now, wall)?;
-            }
-            if let Work::Write(write) | Work::BlindPut(write) = &mut work {
+            if let Work::Write(write) | Work::ReadFirst(write) = &mut work {
+                if write.adds_a_value() {
+                    self.check_disks(&target, &quorum)?;
+                }
+                if target.bucket.conflict == ConflictRule::Lww {
+                    self.check_clock(now, wall)?;
+                }
                 self.stamp(write, now)?;
             }
             return Ok(Plan {
                 target,
                 quorum,
                 needs_silent,
+                time,
                 work,
             });
         }
@@ -151,6 +166,7 @@ impl<C> Coordinator<C> {
             target,
             quorum,
             needs_silent: false,
+            time,
             work,
         })
     }
@@ -182,7 +198,7 @@ impl<C> Coordinator<C> {
         &self,
         request: &ClientRequest<C>,
         target: &Target,
-        wall: WallTime,
+        (wall, time): (WallTime, WallTime),
     ) -> Result<Work, RequestError> {
         let mut write = match &request.key_request {
             KeyRequest::Get(Get { context, .. }) => {
@@ -193,11 +209,15 @@ impl<C> Coordinator<C> {
         };
         // In last-writer-wins buckets timestamps decide conflicts, so a retry need not be marked as repeated.
         write.repeated = request.repeated && target.bucket.conflict != ConflictRule::Lww;
+        write.terms = terms_of(request, &target.bucket, time)?;
+        if write.condition().is_some() || write.update() == Some(Update::Remove) {
+            return Ok(Work::ReadFirst(Box::new(write)));
+        }
         let refuses = target.bucket.conflict == ConflictRule::Refuse;
         let reads_first = refuses && write.value.is_some() && write.context.is_empty();
         let write = Box::new(write);
         if reads_first && !failpoints::is_planted(PlantedBug::PutBlindWithoutARead) {
-            return Ok(Work::BlindPut(write));
+            return Ok(Work::ReadFirst(write));
         }
         Ok(Work::Write(write))
     }
@@ -226,7 +246,9 @@ impl<C> Coordinator<C> {
             value: Some((put.value.clone(), put.attributes.clone())),
             siblings_max: target.bucket.siblings_max,
             key_exists: false,
-            now: wall, terms: None })
+            now: wall,
+            terms: None,
+        })
     }
 
     fn delete(
@@ -247,7 +269,9 @@ impl<C> Coordinator<C> {
             value: None,
             siblings_max: target.bucket.siblings_max,
             key_exists: false,
-            now: wall, terms: None })
+            now: wall,
+            terms: None,
+        })
     }
 
     fn open(&self, context: &[u8], target: &Target) -> Result<Context, RequestError> {

@@ -4,6 +4,7 @@
 use super::machine::Coordinator;
 use super::peers::NoCredit;
 use super::plan::Work;
+use crate::failpoints::{self, PlantedBug};
 use crate::message::client::RequestError;
 use crate::node::NodeId;
 use crate::quorum::{PLACES_MAX, Places, Quorum};
@@ -35,6 +36,17 @@ impl<C> Coordinator<C> {
         fallbacks_count
             && before
                 .is_some_and(|place| forwarded || self.reachable(&nodes[..place]).answering == 0)
+    }
+
+    /// Whether this node decides the conditional writes of a key: it is the first owner that is not down.
+    pub(super) fn decides(&self, target: &Target) -> bool {
+        let is_up = |owner: &&NodeId| {
+            **owner == self.node
+                || self.peers.is_linked(**owner)
+                    && self.peers.detector.state(**owner) != PeerState::Down
+        };
+        target.readers().iter().find(is_up) == Some(&self.node)
+            || failpoints::is_planted(PlantedBug::DecideAnywhere)
     }
 
     /// Refuses a request up front if it can't reach its quorum. Returns whether the quorum needs silent replicas. A

@@ -36,7 +36,7 @@ pub(super) struct Read {
     /// The read repair; `None` unless replies have differed.
     repair: Option<ReadRepair>,
     /// The blind put that waits for the result of this read.
-    blind_put: Option<Box<ClientWrite>>,
+    next_write: Option<Box<ClientWrite>>,
 }
 
 /// The check that the local replica has processed the writes in the client's context. The check is needed after
@@ -64,7 +64,7 @@ impl Read {
             hedged: false,
             stopwatch: Stopwatch::default(),
             repair: None,
-            blind_put: None,
+            next_write: None,
         };
         match step.take_place_of_a_reader() {
             Some(local) => {
@@ -83,7 +83,7 @@ impl Read {
     /// Starts the read that precedes a blind put.
     pub(super) fn start_for<C>(put: Box<ClientWrite>, step: &mut Step<'_, C>) -> Self {
         Self {
-            blind_put: Some(put),
+            next_write: Some(put),
             ..Self::start(History::new(), true, step)
         }
     }
@@ -434,7 +434,7 @@ impl Read {
 
     fn reply<C>(&mut self, step: &mut Step<'_, C>) {
         let record = self.merge.record();
-        if let Some(put) = self.blind_put.take() {
+        if let Some(put) = self.next_write.take() {
             return step.common.write_next(put, record);
         }
         let mut owners = step.common.replica_set.owners().iter();

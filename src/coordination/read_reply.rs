@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use super::step::Step;
+use crate::crdt::{counter, set};
 use crate::limits::ANSWER_VALUES_LEN_MAX;
 use crate::message::client::{Got, RequestError};
 use crate::replica::{Excerpt, siblings_of};
@@ -31,11 +32,34 @@ pub(super) fn reply_of<C>(
         step.seal(&record.context())
     };
     Ok(Got {
-        values: siblings_of(record),
+        values: values_of(
+            record,
+            step.common.target.bucket.value_type,
+            step.common.time,
+        ),
         context,
         explain: step.common.explain.take(),
         from_fallbacks,
     })
+}
+
+fn values_of(record: &Record, value_type: ValueType, now: WallTime) -> Vec<Sibling> {
+    let plain = |value| Sibling {
+        value,
+        attributes: None,
+    };
+    match value_type {
+        ValueType::Bytes => siblings_of(record, now),
+        ValueType::Set => set::elements(record, now)
+            .into_iter()
+            .cloned()
+            .map(plain)
+            .collect(),
+        ValueType::Counter => counter::total(record, now)
+            .map(|total| plain(total.to_string().into()))
+            .into_iter()
+            .collect(),
+    }
 }
 
 /// The error for a record that merges have made too large for one reply. The client resolves the siblings in parts.

@@ -67,6 +67,14 @@ impl KeyRequest {
         }
     }
 
+    pub fn condition(&self) -> Option<Condition> {
+        match self {
+            Self::Get(_) => None,
+            Self::Put(put) => put.condition,
+            Self::Delete(delete) => delete.condition,
+        }
+    }
+
     pub fn kind(&self) -> Kind {
         match self {
             Self::Get(_) => Get::KIND,

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::blind_put::NextWrite;
 use super::effect::Effect;
 use super::explaining;
 use super::hinting::needs_a_hint;
 use super::latency::ObservedP95;
 use super::options::CoordinatorOptions;
 use super::peers::{NoCredit, Peers};
+use super::read_first::NextWrite;
 use super::replica_set::ReplicaSet;
 use crate::bucket::BucketDurability;
 use crate::counters::CoordinatorCounters;
@@ -40,6 +40,8 @@ pub(super) struct Common<C> {
     pub(super) view: View,
     pub(super) quorum: Quorum,
     pub(super) started: Moment,
+    /// The cluster time at the start, by which versions count as expired.
+    pub(super) time: WallTime,
     pub(super) deadline: Moment,
     pub(super) explain: Option<Box<Explain>>,
     /// Whether the quorum can't be met without silent peers, in which case silent peers get requests too.
@@ -95,6 +97,7 @@ impl<C> Common<C> {
             view,
             quorum,
             started,
+            time: WallTime::default(),
             deadline,
             explain: None,
             needs_silent: false,

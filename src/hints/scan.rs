@@ -24,7 +24,9 @@ impl HintScan {
             from: successor(&self.after),
             until: Bytes::from_static(&[u8::MAX]),
             entries_max: HINT_SCAN_ENTRIES_MAX,
-            bytes_max: HINT_SCAN_BYTES_MAX, is_reversed: false }
+            bytes_max: HINT_SCAN_BYTES_MAX,
+            is_reversed: false,
+        }
     }
 
     /// Counts the hints in one range read. Returns the totals after the last range.

@@ -10,9 +10,11 @@ use crate::bucket::Bucket;
 pub struct Metadata {
     /// The number of metadata changes since the cluster was founded. Metadata with a higher revision always wins.
     pub revision: u32,
-    /// All buckets but the default one, in the order of their creation.
+    /// All buckets but an unchanged default one, in the order of their creation.
     pub buckets: Vec<Bucket>,
     /// Pauses and rate limits of background jobs.
     pub jobs: JobSettings,
     pub users: Users,
+    /// The ids of deleted and truncated buckets, oldest first. Nodes discard the records of these buckets.
+    pub deleted: Vec<BucketId>,
 }

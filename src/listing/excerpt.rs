@@ -40,11 +40,13 @@ impl Excerpt {
             from,
             until,
             entries_max: RANGE_ENTRIES_MAX,
-            bytes_max: RANGE_BYTES_MAX, is_reversed: false }
+            bytes_max: RANGE_BYTES_MAX,
+            is_reversed: false,
+        }
     }
 
     /// The reply for the entries read.
-    pub fn answer(&self, view: View, read: RangeRead) -> ReplicaListed {
+    pub fn answer(&self, view: View, read: RangeRead, now: WallTime) -> ReplicaListed {
         let limit = (self.list.limit as usize).max(1);
         let mut listed = ReplicaListed {
             view,
@@ -57,7 +59,8 @@ impl Excerpt {
             }
             if self.is_of_bucket(&key) || failpoints::is_planted(PlantedBug::ListOtherBuckets) {
                 // A corrupt record is listed: the key exists, and a read of the key reports the error.
-                let live = Record::decode(&record).map_or(true, |record| record.siblings() > 0);
+                let live = Record::decode(&record)
+                    .map_or(true, |record| record.visible(now).next().is_some());
                 listed.keys.push((key.clone(), live));
             }
             listed.through = key;
@@ -118,7 +121,8 @@ mod tests {
     #[test]
     fn keys_of_other_buckets_are_skipped() {
         let keys = [key(4, 1), key(5, 2), key(6, 3)];
-        let answer = excerpt(Bytes::new(), 9).answer(View::default(), read(&keys, false));
+        let answer =
+            excerpt(Bytes::new(), 9).answer(View::default(), read(&keys, false), WallTime(0));
         assert_eq!(answer.keys, [(key(5, 2), true)]);
         assert_eq!(answer.through, key(6, 3), "it is complete up to there");
     }
@@ -126,13 +130,16 @@ mod tests {
     #[test]
     fn a_reply_says_how_far_it_is_complete() {
         let keys = [key(5, 1), key(5, 2), key(5, 3)];
-        let whole = excerpt(Bytes::new(), 3).answer(View::default(), read(&keys, true));
+        let whole =
+            excerpt(Bytes::new(), 3).answer(View::default(), read(&keys, true), WallTime(0));
         assert_eq!((whole.keys.len(), whole.through), (3, Bytes::new()));
-        let part = excerpt(Bytes::new(), 3).answer(View::default(), read(&keys, false));
+        let part =
+            excerpt(Bytes::new(), 3).answer(View::default(), read(&keys, false), WallTime(0));
         assert_eq!((part.keys.len(), part.through), (3, key(5, 3)));
-        let limited = excerpt(Bytes::new(), 2).answer(View::default(), read(&keys, true));
+        let limited =
+            excerpt(Bytes::new(), 2).answer(View::default(), read(&keys, true), WallTime(0));
         assert_eq!((limited.keys.len(), limited.through), (2, key(5, 2)));
-        let none = excerpt(Bytes::new(), 0).answer(View::default(), read(&keys, true));
+        let none = excerpt(Bytes::new(), 0).answer(View::default(), read(&keys, true), WallTime(0));
         assert_eq!(none.through, key(5, 1), "a reply always makes progress");
     }
 }

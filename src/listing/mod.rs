@@ -11,10 +11,16 @@
 
 mod cursor;
 mod excerpt;
+mod index_walk;
+mod leaves;
 mod owners;
+mod scan;
 mod walk;
 
 pub use cartwheel_wire::listing::CursorError;
 pub use cursor::position_of;
 pub use excerpt::Excerpt;
+pub use index_walk::IndexWalk;
+pub use leaves::{SizeSample, runs_of};
+pub use scan::ScanPage;
 pub use walk::{Listing, ListingStep, NotListed};

@@ -13,7 +13,7 @@ use crate::util::UnorderedMap;
 use crate::version::Digest;
 
 /// The stored size of a leaf and its key, in bytes.
-const ENTRY_LEN: usize = 26;
+const ENTRY_LEN: usize = 30;
 
 /// The record that a write replaces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,7 +62,10 @@ impl Forest {
         let tree = self.trees.entry(slice).or_default();
         let new = new.map(|new| Fingerprint::of(hash, new));
         match old {
-            Replaced::Nothing => tree.replace(leaf, None, new),
+            Replaced::Nothing => {
+                tree.add_buckets(leaf, key.bucket().bit());
+                tree.replace(leaf, None, new);
+            }
             Replaced::Record(old) => tree.replace(leaf, Some(Fingerprint::of(hash, old)), new),
             Replaced::Unreadable => tree.set(leaf, None),
         }
@@ -93,6 +96,11 @@ impl Forest {
                 Some(sum) if sum == Sum::default() => batch.delete(Family::Trees, stored),
                 Some(sum) => {
                     bytes.extend_from_slice(&sum.to_bytes());
+                    let buckets = self
+                        .trees
+                        .get(&key.slice)
+                        .map_or(0, |tree| tree.buckets[usize::from(key.leaf)]);
+                    bytes.extend_from_slice(&buckets.to_be_bytes());
                     batch.put(Family::Trees, stored, bytes.split().freeze());
                 }
                 None => batch.put(Family::Trees, stored, Bytes::new()),
@@ -110,6 +118,33 @@ impl Forest {
     pub(super) fn load(&mut self, key: LeafKey, sum: Option<Sum>) {
         let tree = self.trees.entry(key.slice).or_default();
         tree.set(key.leaf, sum);
+    }
+
+    /// Adds a leaf in its stored form.
+    pub(super) fn load_stored(&mut self, key: LeafKey, stored: &[u8]) {
+        self.load(key, Sum::from_bytes(stored));
+        let buckets = stored
+            .get(Sum::LEN..)
+            .and_then(|bits| bits.try_into().ok())
+            .map_or(u32::MAX, u32::from_be_bytes);
+        self.trees
+            .entry(key.slice)
+            .or_default()
+            .add_buckets(key.leaf, buckets);
+    }
+
+    /// For each leaf of a slice, the bits of the buckets that may have a record there; empty if the slice has no record.
+    pub fn buckets(&self, slice: SliceId) -> Vec<u32> {
+        if self
+            .unreadable
+            .is_some_and(|first| slice.partition >= first)
+        {
+            return vec![u32::MAX; usize::from(LEAVES)];
+        }
+        self.trees
+            .get(&slice)
+            .map(|tree| tree.buckets.clone())
+            .unwrap_or_default()
     }
 
     /// Notes that the sums of all leaves of a slice are unknown.

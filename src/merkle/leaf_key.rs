@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   key     partition u16 | n u8 | 1 u8 | leaf u16      big-endian
-//!   value   sum u128 | records u32                      empty: unknown
+//!   value   sum u128 | records u32 | buckets u32                      empty: unknown
 //! ```
 
 use bytes::{BufMut, Bytes, BytesMut};

@@ -37,7 +37,9 @@ impl LeafLoad {
             from: successor(&self.after),
             until: LeafKey::end(),
             entries_max: usize::MAX,
-            bytes_max: LEAF_LOAD_BYTES_MAX, is_reversed: false }
+            bytes_max: LEAF_LOAD_BYTES_MAX,
+            is_reversed: false,
+        }
     }
 
     /// Adds the leaves of one range read. Returns the trees after the last range. Unreadable leaves get unknown sums.
@@ -52,7 +54,7 @@ impl LeafLoad {
             let key = LeafKey::parse(key);
             let own = |key: &LeafKey| shard_of(key.slice.partition, self.shards) == self.shard;
             if let Some(key) = key.filter(own) {
-                self.forest.load(key, Sum::from_bytes(value));
+                self.forest.load_stored(key, value);
             }
         }
         match read.entries.last().filter(|_| !read.whole) {

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::{Forest, LeafKey, Replaced};
 use crate::failpoints::{self, PlantedBug};
 use crate::key::PartitionId;
-use crate::store::{Batch, Family, SliceId, StoreError, StoredKey};
+use crate::store::{Batch, Family, SliceId, StoreError, StoredKey, index};
 use crate::transfer::StoreState;
 use crate::version::Record;
 
@@ -21,6 +21,7 @@ pub struct Recount {
     /// The slices with a stored leaf or a record.
     slices: BTreeSet<SliceId>,
     batch: Batch,
+    indexes: bool,
 }
 
 impl Recount {
@@ -39,7 +40,17 @@ impl Recount {
             partition_bits,
             slices,
             batch,
+            indexes: false,
         })
+    }
+
+    /// Makes the recount write the index entries of the records as well.
+    #[must_use]
+    pub fn with_indexes(self) -> Self {
+        Self {
+            indexes: true,
+            ..self
+        }
     }
 
     /// Adds all records of a partition. If the partition is damaged, the sums of its known slices become unknown. Fails
@@ -54,6 +65,9 @@ impl Recount {
             if let Ok(key) = StoredKey::parse(key) {
                 self.slices.insert(key.slice());
                 count(&mut forest, &key, &record);
+                if self.indexes && Record::check(&record).is_ok() {
+                    index::update(&mut self.batch, &key, None, Some(&record));
+                }
             }
         })?;
         if !is_whole {

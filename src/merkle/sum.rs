@@ -38,6 +38,7 @@ pub struct Sum {
 }
 
 impl Sum {
+    pub(super) const LEN: usize = LEN;
     /// The short form of the sum of an empty set of records.
     pub const EMPTY: u64 = 0;
 
@@ -78,7 +79,7 @@ impl Sum {
         Some(Self {
             high: u64::from_be_bytes(*high),
             low: u64::from_be_bytes(*low),
-            records: u32::from_be_bytes(records.try_into().ok()?),
+            records: u32::from_be_bytes(*records.first_chunk()?),
         })
     }
 

@@ -10,6 +10,8 @@ use super::{Fingerprint, Sum};
 #[derive(Clone, Debug)]
 pub(super) struct SliceTree {
     leaves: Vec<Sum>,
+    /// For each leaf, the bits of the buckets that it has had a record of since it was last empty.
+    pub(super) buckets: Vec<u32>,
     /// Leaves whose sum is unknown, since a corrupt record was replaced.
     unknown: BTreeSet<u16>,
 }
@@ -18,6 +20,7 @@ impl Default for SliceTree {
     fn default() -> Self {
         Self {
             leaves: vec![Sum::default(); usize::from(LEAVES)],
+            buckets: vec![0; usize::from(LEAVES)],
             unknown: BTreeSet::new(),
         }
     }
@@ -38,6 +41,15 @@ impl SliceTree {
         if let Some(sum) = self.leaves.get_mut(usize::from(leaf)) {
             old.into_iter().for_each(|old| sum.remove(old));
             new.into_iter().for_each(|new| sum.add(new));
+            if sum.records == 0 && !self.unknown.contains(&leaf) {
+                self.buckets[usize::from(leaf)] = 0;
+            }
+        }
+    }
+
+    pub(super) fn add_buckets(&mut self, leaf: u16, bits: u32) {
+        if let Some(own) = self.buckets.get_mut(usize::from(leaf)) {
+            *own |= bits;
         }
     }
 
@@ -47,6 +59,7 @@ impl SliceTree {
             Some(_) => self.unknown.remove(&leaf),
             None => self.unknown.insert(leaf),
         };
+        self.add_buckets(leaf, if sum.is_none() { u32::MAX } else { 0 });
         if let Some(own) = self.leaves.get_mut(usize::from(leaf)) {
             *own = sum.unwrap_or_default();
         }

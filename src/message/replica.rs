@@ -169,3 +169,31 @@ pub struct HintsPulled {
     /// The cursor: the last hint whose delivery was tried; empty if no hints remain.
     pub through: Bytes,
 }
+
+/// Reads the first live keys in a key range of an ordered bucket, in all partitions that the receiver owns.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReplicaScan {
+    pub bucket: BucketId,
+    pub from: Bytes,
+    /// The end, exclusive; `None` for no bound.
+    pub until: Option<Bytes>,
+    pub reverse: bool,
+    /// The length of the scan's prefix, after which the delimiter counts.
+    pub prefix_len: u32,
+    pub delimiter: Bytes,
+    /// Maximum number of names.
+    pub limit: u32,
+}
+
+/// Keys of one node, in the order of the scan.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReplicaScanned {
+    /// The view of the node.
+    pub view: View,
+    /// Keys and common prefixes, each with true for a common prefix.
+    pub names: Vec<(Bytes, bool)>,
+    /// The bound of the range that is not read yet: its `from`, or in reverse its `until`. `None` if all is read.
+    pub rest: Option<Bytes>,
+    /// The partitions for which the node's reply does not count, since its store is being rebuilt.
+    pub lacking: Vec<u16>,
+}

@@ -147,7 +147,9 @@ pub(super) fn range(node: TreeNode, partition_bits: u8, after: &Bytes) -> Range 
         from: first.max(successor(after)),
         until,
         entries_max: usize::MAX,
-        bytes_max: RANGE_BYTES_MAX, is_reversed: false }
+        bytes_max: RANGE_BYTES_MAX,
+        is_reversed: false,
+    }
 }
 
 /// A key and the short fingerprint of its record; `None` if either is corrupt.

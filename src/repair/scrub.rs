@@ -97,7 +97,9 @@ impl Scrub {
                 SHORT_RANGE_BYTES
             } else {
                 RANGE_BYTES_MAX
-            }, is_reversed: false }
+            },
+            is_reversed: false,
+        }
     }
 
     /// The partition of the next key.

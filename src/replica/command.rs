@@ -55,6 +55,10 @@ pub enum Action {
     RecordHints(Vec<NodeId>),
     /// Updates the hints of a delivered record, unless the local record has changed since.
     Delivered(Box<Delivery>),
+    /// Deletes the versions that have expired at `now`, and the record's index entry for the time `due`.
+    Expire { due: WallTime, now: WallTime },
+    /// Removes the record of a deleted bucket.
+    Discard,
     /// A step of a bulk change in the slice of the command's key. The number names the hold.
     Bulk(u64, Box<BulkStep>),
 }
@@ -157,6 +161,8 @@ impl<A> Command<A> {
             | Action::Repair(_)
             | Action::RecordHints(_)
             | Action::Delivered(_)
+            | Action::Expire { .. }
+            | Action::Discard
             | Action::Bulk(..) => ReplicaReply::Stored(Err(error)),
         }
     }
@@ -190,9 +196,37 @@ pub struct ClientWrite {
     pub issued: Option<Issued>,
     /// The wall clock time, which stamps the write if the client has sent no stamp.
     pub now: WallTime,
+    /// `None` for a plain write that never expires.
+    pub terms: Option<Box<Terms>>,
+}
+
+/// The expiry, condition and typed operation of a write.
+#[derive(Clone, Debug, Default)]
+pub struct Terms {
+    /// The cluster time, by which versions count as expired.
+    pub now: WallTime,
+    /// The expiry in milliseconds since 1970; zero for none.
+    pub expires_ms: u64,
+    pub condition: Option<Condition>,
+    pub update: Option<Update>,
+    /// The result of the read that precedes a conditional write or a remove.
+    pub found: Record,
 }
 
 impl ClientWrite {
+    pub fn condition(&self) -> Option<Condition> {
+        self.terms.as_ref()?.condition
+    }
+
+    pub fn update(&self) -> Option<Update> {
+        self.terms.as_ref()?.update
+    }
+
+    /// Whether the write needs disk space, as opposed to a delete or a remove.
+    pub fn adds_a_value(&self) -> bool {
+        self.value.is_some() && self.update() != Some(Update::Remove)
+    }
+
     /// Whether the write deletes only the values that its context covers.
     pub fn deletes_what_it_saw(&self) -> bool {
         self.value.is_none() && !self.context.is_empty()

@@ -39,9 +39,9 @@ impl Excerpt {
     }
 }
 
-/// The live values of a record, as sent to clients.
-pub(crate) fn siblings_of(record: &Record) -> Vec<Sibling> {
-    record.versions().iter().filter_map(sibling).collect()
+/// The values of a record that have not expired, as sent to clients.
+pub(crate) fn siblings_of(record: &Record, now: WallTime) -> Vec<Sibling> {
+    record.visible(now).filter_map(sibling).collect()
 }
 
 fn sibling(version: &Version) -> Option<Sibling> {

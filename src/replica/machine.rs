@@ -8,13 +8,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::command::{Action, Command, Effect, ReplicaReply};
+use super::found::Found;
 use super::hints::HintChange;
 use super::holds::Holds;
 use super::large_reads::LargeReads;
 use super::loads::{Loads, LoadsFull};
 use super::peeks::Peeks;
 use super::pipeline::{Change, Pipeline};
-use super::policy::{Decision, Found, Policy};
+use super::policy::{Decision, Policy};
 use super::reply::{RecordReply, ReplicaError};
 use crate::counters::ReplicaCounters;
 use crate::entropy::Entropy;
@@ -91,6 +92,11 @@ impl<A: Clone> Replica<A> {
     pub fn sums(&self, nodes: &[TreeNode]) -> Vec<Option<Sum>> {
         let nodes = nodes.iter();
         nodes.map(|node| self.pipeline.trees.sum(*node)).collect()
+    }
+
+    /// For each Merkle leaf of a slice, the bits of the buckets that may have a record there.
+    pub fn buckets(&self, slice: SliceId) -> Vec<u32> {
+        self.pipeline.trees.buckets(slice)
     }
 
     /// Makes the replica report each committed record to observers.
@@ -411,6 +417,11 @@ impl<A: Clone> Replica<A> {
             self.large_reads.found(&command.key, record.len());
         }
         let (replaced, is_corrupt) = (found.replaced(), matches!(found, Found::Corrupt));
+        let expiry = if command.is_read() {
+            None
+        } else {
+            found.expiry()
+        };
         let origin = self.policy.origin();
         if self.policy.forgets(&command.key, &found, entropy) {
             effects.push(Effect::Lost(command.key.clone()));
@@ -441,7 +452,11 @@ impl<A: Clone> Replica<A> {
                     self.policy.renew_origin(entropy);
                     self.lose(command, origin, effects);
                 }
-                let change = Some(Change { replaced, record });
+                let change = Some(Change {
+                    replaced,
+                    expiry,
+                    record,
+                });
                 self.pipeline.store(command, change, effects);
             }
             Decision::Keep => self.pipeline.store(command, None, effects),
@@ -455,14 +470,19 @@ impl<A: Clone> Replica<A> {
                     .change_hints(command, replaced, change, effects);
             }
             Decision::Purge => {
-                self.policy.counters.purged += 1;
+                self.policy.counters.purged +=
+                    u64::from(matches!(command.action, Action::Purge(_)));
                 self.pipeline.purge(command, replaced, effects);
             }
             Decision::Write(prepared) => {
                 let record = prepared.record.clone();
                 let minted = prepared.dot.filter(|_| !prepared.repeated);
                 effects.push(command.reply(ReplicaReply::Prepared(prepared)));
-                let change = Some(Change { replaced, record });
+                let change = Some(Change {
+                    replaced,
+                    expiry,
+                    record,
+                });
                 self.pipeline.store(command, change, effects);
                 // Add the dot to the clocks only now: an earlier batch without the record may have been submitted.
                 minted

@@ -20,6 +20,7 @@ mod command;
 mod committing;
 mod excerpt;
 mod finished;
+mod found;
 mod full_disk;
 mod hints;
 mod holds;
@@ -38,10 +39,12 @@ mod reply;
 mod seen;
 mod stamping;
 mod summary;
+mod terms;
 mod write;
 
 pub use command::{
     Action, BulkStep, ClientWrite, Command, Delivery, Effect, Prepared, PulledRecord, ReplicaReply,
+    Terms,
 };
 pub(crate) use excerpt::{Excerpt, siblings_of};
 pub use machine::Replica;

@@ -14,9 +14,9 @@ use bytes::Bytes;
 use super::cache::RecordCache;
 use super::command::{Action, Command, Effect, ReplicaReply};
 use super::committing::Committing;
+use super::found::Found;
 use super::hints::{HintChange, HintWriter};
 use super::overlay::Overlay;
-use super::policy::Found;
 use super::reply::ReplicaError;
 use super::summary::Summary;
 use crate::entropy::Entropy;
@@ -27,7 +27,8 @@ use crate::limits::UNWRITTEN_BYTES_MAX;
 use crate::merkle::{Forest, Replaced};
 use crate::node::{NodeId, OperationId, ShardId};
 use crate::store::{
-    Batch, Bulk, DirtySlice, Durability, Family, SliceId, StoreError, StoredKey, Submission, Ticket,
+    Batch, Bulk, DirtySlice, Durability, Family, SliceId, StoreError, StoredKey, Submission,
+    Ticket, index,
 };
 use crate::time::WallTime;
 use crate::version::{Origin, Record};
@@ -55,12 +56,16 @@ pub(super) struct Pipeline<A> {
     next_ticket: u64,
     /// True if committed records are reported to observers.
     observed: bool,
+    /// Set only by a planted bug.
+    late_entry: Option<(StoredKey, Option<Bytes>)>,
 }
 
 /// A new record, and the record that it replaces.
 #[derive(Debug)]
 pub(super) struct Change {
     pub(super) replaced: Replaced,
+    /// The first expiry of the replaced record.
+    pub(super) expiry: Option<WallTime>,
     pub(super) record: Bytes,
 }
 
@@ -88,6 +93,7 @@ impl<A: Clone> Pipeline<A> {
             // Start at a random ticket: batches from before a restart may still complete under their old tickets.
             next_ticket: entropy.next_u64() >> TICKET_HEADROOM_BITS,
             observed: false,
+            late_entry: None,
         }
     }
 
@@ -186,9 +192,19 @@ impl<A: Clone> Pipeline<A> {
             let reply = (command.requester.clone(), command.operation, stored);
             batch.replies.push(reply);
         }
+        if let (Action::Expire { due, .. }, Some(open)) = (&command.action, &mut self.open) {
+            open.batch
+                .delete(Family::Index, index::expiry_entry(*due, key.as_bytes()));
+        }
         // An unchanged record is not written again, but the reply still waits for a batch of its
         // durability: the record may have been written without a sync.
-        if let Some(Change { replaced, record }) = change {
+        if let Some(Change {
+            replaced,
+            expiry,
+            record,
+        }) = change
+        {
+            self.index(key, expiry, Some(&record));
             let digest = Record::digest_unchecked(&record);
             self.trees.replace(key, replaced, digest);
             let is_news = !matches!(command.action, Action::Purge(_) | Action::Rewrite);
@@ -220,10 +236,28 @@ impl<A: Clone> Pipeline<A> {
             Bulk::Drop(slice) => self.cache.remove_partition(slice.partition),
         }
         if let Some(open) = &mut self.open {
+            if let Bulk::Ingest(table) = &bulk {
+                table.records.iter().for_each(|(key, record)| {
+                    index::update(&mut open.batch, key, None, Some(record))
+                });
+            }
             open.batch.bulk = Some(bulk);
         }
         self.submit(effects);
         ticket
+    }
+
+    fn index(&mut self, key: &StoredKey, expiry: Option<WallTime>, record: Option<&Bytes>) {
+        let Some(OpenBatch { batch, .. }) = &mut self.open else {
+            return;
+        };
+        if failpoints::is_planted(PlantedBug::IndexOutsideTheBatch) {
+            let late = self.late_entry.replace((key.clone(), record.cloned()));
+            return late
+                .into_iter()
+                .for_each(|(key, record)| index::update(batch, &key, None, record.as_ref()));
+        }
+        index::update(batch, key, expiry, record);
     }
 
     fn add_hint(&mut self, owner: NodeId, key: &StoredKey) {
@@ -292,6 +326,7 @@ impl<A: Clone> Pipeline<A> {
         let committing = self.batches.entry(ticket).or_default();
         committing.keys.push(key.clone());
         self.trees.replace(key, replaced, None);
+        self.index(key, None, None);
         self.overlay.insert(key.clone(), None, ticket);
         // If the record stayed cached, an equal record that arrives later would count as committed.
         self.cache.remove(key);

@@ -10,7 +10,7 @@ use super::command::{
     Action, ClientWrite, Command, Delivery, Prepared, PulledRecord, ReplicaReply,
 };
 use super::finished::FinishedRequests;
-use super::full_disk;
+use super::found::Found;
 use super::hints::HintChange;
 use super::merge::{self, Processed};
 use super::mint::Mint;
@@ -18,6 +18,7 @@ use super::pruning::{Last, Pruning};
 use super::reply::{RecordReply, ReplicaError};
 use super::stamping::{is_restamped, outranking};
 use super::write::{self, Earlier, Written};
+use super::{full_disk, terms};
 use crate::counters::ReplicaCounters;
 use crate::entropy::Entropy;
 use crate::failpoints::{self, PlantedBug};
@@ -30,40 +31,6 @@ use crate::store::{DiskUsage, StoredKey};
 use crate::version::{
     ConflictRule, ContextSecret, DedupIds, Digest, Dot, Losses, Origin, Record, RecordError, Stamp,
 };
-
-/// Result of looking up a record.
-#[derive(Clone)]
-pub(super) enum Found {
-    Nothing,
-    Record(Bytes),
-    Corrupt,
-}
-
-impl Found {
-    /// The lookup result for a record from the store; `Corrupt` if the record's checksum is wrong.
-    pub(super) fn checked(record: Bytes) -> Self {
-        match Record::check(&record) {
-            Ok(_) => Self::Record(record),
-            Err(_) => Self::Corrupt,
-        }
-    }
-
-    /// The record that a write replaces in the slice's Merkle tree.
-    pub(super) fn replaced(&self) -> Replaced {
-        match self {
-            Self::Nothing => Replaced::Nothing,
-            Self::Record(record) => match Record::digest_unchecked(record) {
-                Some(digest) => Replaced::Record(digest),
-                None => Replaced::Unreadable,
-            },
-            Self::Corrupt => Replaced::Unreadable,
-        }
-    }
-
-    fn is(&self, record: &Bytes) -> bool {
-        matches!(self, Self::Record(found) if found == record)
-    }
-}
 
 /// The replica's response to a command.
 pub(super) enum Decision<'a> {
@@ -169,6 +136,14 @@ impl Policy {
                 self.merge(command, (record, Some(clock)), found, clocks)
             }
             Action::Purge(clock) => Self::purge(clock, &found),
+            Action::Expire { .. } if matches!(found, Found::Corrupt) => {
+                Decision::Reply(command.failure(ReplicaError::Corrupt))
+            }
+            Action::Expire { now, .. } => found
+                .expired(*now, command.rule)
+                .map_or(Decision::Keep, Decision::Store),
+            Action::Discard if matches!(found, Found::Nothing) => Decision::Keep,
+            Action::Discard => Decision::Purge,
             Action::Rewrite => match found {
                 Found::Record(record) => Decision::Store(record),
                 Found::Nothing => Decision::Reply(ReplicaReply::Stored(Ok(()))),
@@ -415,7 +390,13 @@ impl Policy {
         }
         let ended = existing.ended_writes(|dot| ours.has_ended(dot));
         let mint = &mut self.mint;
-        let written = write::apply(existing, write, command.rule, || mint.next());
+        let written = match terms::check(write, &existing, command.rule)? {
+            Some(increment) => Ok(terms::increment(existing, increment, mint, ours)?),
+            None => {
+                let write = terms::resolved(write, &existing)?;
+                write::apply(existing, &write, command.rule, || mint.next())
+            }
+        };
         let seal = write::seal_with(&self.secret, &command.key);
         let mut written = written.map_err(|refusal| refusal.answer(write, seal))?;
         if let Some(mut ended) = ended {

@@ -75,8 +75,8 @@ pub(super) fn apply(
     rule: ConflictRule,
     mint: impl FnOnce() -> Dot,
 ) -> Result<Written, Refusal> {
-    let exists = write.key_exists || existing.siblings() > 0;
-    if rule == ConflictRule::Refuse && write.context.is_empty() && exists {
+    let exists = || write.key_exists || existing.visible(write.now).next().is_some();
+    if rule == ConflictRule::Refuse && write.context.is_empty() && exists() {
         return Err(Refusal::ContextRequired);
     }
     let stamp = match rule {
@@ -207,7 +207,10 @@ fn add_version(
     let version = Version {
         dot,
         aliases: Vec::new(),
-        extras: Extras::default(),
+        extras: Extras {
+            expires_ms: write.terms.as_ref().map_or(0, |terms| terms.expires_ms),
+            ..Extras::default()
+        },
         repeated: write.repeated,
         request,
         stamp,
@@ -291,7 +294,9 @@ mod tests {
             value: Some((Bytes::from_static(b"value"), None)),
             siblings_max: 100,
             key_exists: false,
-            now: WallTime(now), terms: None }
+            now: WallTime(now),
+            terms: None,
+        }
     }
 
     fn applied(existing: Record, write: &ClientWrite, dot: Dot) -> Written {

@@ -54,7 +54,10 @@ impl Ring {
     #[must_use]
     pub fn with_layout(&self, layout: Layout) -> Self {
         let before = &self.layout.state().epoch.metadata.buckets;
-        let is_kept = |own: &&Arc<Bucket>| before.iter().all(|bucket| bucket.id != own.id);
+        let deleted = &layout.state().epoch.metadata.deleted;
+        let is_kept = |own: &&Arc<Bucket>| {
+            before.iter().all(|bucket| bucket.id != own.id) && !deleted.contains(&own.id)
+        };
         let kept = self.buckets().filter(is_kept);
         let kept: Vec<_> = kept.map(|bucket| Bucket::clone(bucket)).collect();
         let buckets = layout.state().epoch.metadata.buckets.clone();
@@ -97,6 +100,24 @@ impl Ring {
 
     pub fn bucket_of(&self, id: BucketId) -> Option<&Arc<Bucket>> {
         self.buckets.get(self.names.get(&id)?)
+    }
+
+    /// Whether a bucket was deleted or truncated, as opposed to one that this node does not know yet.
+    pub fn is_deleted(&self, id: BucketId) -> bool {
+        !self.names.contains_key(&id)
+            && self
+                .layout
+                .state()
+                .epoch
+                .metadata
+                .deleted
+                .iter()
+                .rev()
+                .any(|own| *own == id)
+    }
+
+    pub fn last_deleted(&self) -> Option<BucketId> {
+        self.layout.state().epoch.metadata.deleted.last().copied()
     }
 
     /// Locates a key, after checking its length against the bucket's limit.

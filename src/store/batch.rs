@@ -21,11 +21,19 @@ pub enum Family {
     Meta = 4,
     /// The data of the extension with this name.
     Extension(&'static str) = 5,
+    /// The keys of ordered buckets, and the records that expire ([`super::index`]).
+    Index = 6,
 }
 
 impl Family {
     /// Every family of the core, in the order of their numbers.
-    pub const OURS: [Self; 4] = [Self::Objects, Self::Trees, Self::Hints, Self::Meta];
+    pub const OURS: [Self; 5] = [
+        Self::Objects,
+        Self::Trees,
+        Self::Hints,
+        Self::Meta,
+        Self::Index,
+    ];
 
     /// The name of the family on disk.
     pub fn name(self) -> Cow<'static, str> {
@@ -34,6 +42,7 @@ impl Family {
             Self::Trees => "trees",
             Self::Hints => "hints",
             Self::Meta => "meta",
+            Self::Index => "index",
             // The dot prevents name clashes: no core family has a dot in its name.
             Self::Extension(name) => return Cow::Owned(format!("extension.{name}")),
         })

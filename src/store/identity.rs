@@ -12,7 +12,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use crate::node::{ClusterId, NodeId, StoreId};
 
 /// The number of the on-disk format that this version of Cartwheel writes.
-pub const STORE_FORMAT: u32 = 5;
+pub const STORE_FORMAT: u32 = 6;
 
 /// The bytes before the checksum.
 const BODY_LEN: usize = 4 + 8 + 8 + 16;

@@ -14,6 +14,7 @@ mod bulk;
 mod dirty_slice;
 mod hint_key;
 mod identity;
+pub mod index;
 mod range;
 mod sinks;
 mod stats;

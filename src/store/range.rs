@@ -16,6 +16,8 @@ pub struct Range {
     /// The read stops after this many bytes of keys and values. The entry that reaches the limit is included, so that a
     /// reader always makes progress.
     pub bytes_max: usize,
+    /// True to read from the end of the range, in descending order.
+    pub is_reversed: bool,
 }
 
 /// The first entries of a range, in key order.
@@ -69,7 +71,9 @@ mod tests {
             from: Bytes::new(),
             until: Bytes::new(),
             entries_max,
-            bytes_max, is_reversed: false };
+            bytes_max,
+            is_reversed: false,
+        };
         let mut taken = 0;
         let entry = || Ok::<_, ()>((Bytes::from_static(b"key"), Bytes::from_static(b"a value")));
         let entries = (0..available).map(|_| {
@@ -117,7 +121,9 @@ mod tests {
                 from: Bytes::new(),
                 until: Bytes::new(),
                 entries_max: 9,
-                bytes_max: 9, is_reversed: false },
+                bytes_max: 9,
+                is_reversed: false,
+            },
             [Ok((Bytes::new(), Bytes::new())), Err("a bad block")],
         );
         assert_eq!(range.read(entries), Err("a bad block"));

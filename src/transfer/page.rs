@@ -40,7 +40,9 @@ impl Page {
             from: start_of(read.leaves.0).max(successor(&read.after)),
             until: start_of(read.leaves.1),
             entries_max: usize::MAX,
-            bytes_max: RANGE_BYTES_MAX.min(read.bytes_max as usize), is_reversed: false }
+            bytes_max: RANGE_BYTES_MAX.min(read.bytes_max as usize),
+            is_reversed: false,
+        }
     }
 
     /// Packs stored keys and records, which must be in key order.

@@ -19,8 +19,9 @@ impl DropProof {
     /// record, which has to be handed off.
     pub fn add(&mut self, key: &StoredKey, stored: &Bytes, common: &SliceClock) -> bool {
         let trusts = failpoints::is_planted(PlantedBug::DropBeforeTheProof);
-        let is_implied =
-            Record::decode(stored).is_ok_and(|record| trusts || common.implies(&record));
+        // The drop of a range would leave the index entries of an ordered bucket.
+        let is_implied = !key.bucket().is_ordered()
+            && Record::decode(stored).is_ok_and(|record| trusts || common.implies(&record));
         let digest = Record::digest_unchecked(stored).filter(|_| is_implied);
         digest
             .inspect(|digest| self.sum.add(Fingerprint::of(key.hash(), *digest)))

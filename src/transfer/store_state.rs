@@ -30,6 +30,8 @@ pub struct StoreState {
     pub has_lost: bool,
     /// The epoch in which the store was rebuilt after data loss. The node may have lost its vote on the next layout.
     pub lost_vote_after: u64,
+    /// The last deleted bucket whose records, and those of all buckets deleted before it, the store has discarded.
+    pub swept: Option<BucketId>,
     /// The last age that the store reached in each recent run of the node, with the current run last.
     starts: Vec<StoreAge>,
     /// Earlier stores of this node that peers have reported. Each report has caused a rebuild of this store.

@@ -1,7 +1,7 @@
 //! Encoding of records, on disk and between nodes.
 //!
 //! ```text
-//!   format u8 = 1 | crc32c u32 of all that follows | digest 16 bytes | MessagePack
+//!   format u8 = 1, or 7 with an expiry | crc32c u32 of all that follows | digest 16 bytes | MessagePack
 //!
 //!   [ [[origin, counter], …],           counters: all dots up to them are covered
 //!     [[origin, counter], …],           single dots covered beyond the counters
@@ -21,6 +21,9 @@ use super::{DedupIds, Digest, Extras, Record, RecordError, Stamp, Value, Version
 use crate::message::messagepack::Malformed;
 
 pub(super) const FORMAT: u8 = 1;
+
+/// The format of a record with a version that expires. No flip of one bit turns it into [`FORMAT`].
+pub(super) const FORMAT_WITH_EXPIRY: u8 = 7;
 const CRC_AT: usize = 1;
 const DIGEST_AT: usize = 5;
 pub(super) const BODY_AT: usize = 21;
@@ -41,7 +44,11 @@ const REST_LEN: usize = 8;
 impl Record {
     pub fn encode(&self) -> Bytes {
         let mut header = Vec::with_capacity(self.encoded_len_max());
-        header.push(FORMAT);
+        let expires = self
+            .versions
+            .iter()
+            .any(|version| version.extras.expires_ms > 0);
+        header.push(if expires { FORMAT_WITH_EXPIRY } else { FORMAT });
         header.extend_from_slice(&[0; DIGEST_AT - CRC_AT]);
         header.extend_from_slice(&self.digest().0);
         let mut fields = FieldWriter::after(header);
@@ -107,7 +114,7 @@ impl Record {
             return Err(RecordError::TooShort { len });
         }
         let format = bytes[0];
-        if format != FORMAT {
+        if format != FORMAT && format != FORMAT_WITH_EXPIRY {
             return Err(RecordError::UnknownFormat { format });
         }
         let mut field = [0; 4];

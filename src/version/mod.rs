@@ -19,6 +19,7 @@ mod context;
 mod dedup_ids;
 mod digest;
 mod encoding;
+mod expiry;
 mod fields;
 mod history;
 mod last_writer;

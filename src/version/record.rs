@@ -27,13 +27,12 @@ pub struct Version {
     pub extras: Extras,
 }
 
-/// Reserved fields of a version: replicas store and replicate them, but nothing sets or interprets them yet. The fields
-/// take no space while they are zero.
+/// The fields of a version that take no space while they are zero.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Extras {
     /// The expiry time in milliseconds since 1970; zero means that the value never expires.
     pub expires_ms: u64,
-    /// The type of the value; zero means opaque bytes.
+    /// Reserved for values whose type differs from their bucket's; zero.
     pub value_type: u64,
 }
 
@@ -46,6 +45,14 @@ impl Version {
     /// Whether any attempt of the write has this dot.
     pub fn has(&self, dot: Dot) -> bool {
         self.dots().any(|own| own == dot)
+    }
+
+    /// The value; `None` for a tombstone.
+    pub fn bytes(&self) -> Option<&Bytes> {
+        match &self.value {
+            Value::Live { bytes, .. } => Some(bytes),
+            Value::Tombstone => None,
+        }
     }
 
     /// Size of value and attributes in bytes.

@@ -70,7 +70,7 @@ impl Image {
         family: Family,
         from: &[u8],
         until: &[u8],
-    ) -> impl Iterator<Item = (Bytes, Bytes)> {
+    ) -> impl DoubleEndedIterator<Item = (Bytes, Bytes)> {
         // `range` panics on inverted bounds; the store's contract treats them as an empty range.
         let family = self.families.get(&family).filter(|_| from < until);
         let bounds = (Bound::Included(from), Bound::Excluded(until));
@@ -82,7 +82,12 @@ impl Image {
 
     pub(super) fn range(&self, range: &Range) -> RangeRead {
         let entries = self.scan(range.family, &range.from, &range.until);
-        let Ok(read) = range.read(entries.map(Ok::<_, Infallible>));
+        let entries = entries.map(Ok::<_, Infallible>);
+        let Ok(read) = if range.is_reversed {
+            range.read(entries.rev())
+        } else {
+            range.read(entries)
+        };
         read
     }
 

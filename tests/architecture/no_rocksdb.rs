@@ -16,7 +16,6 @@ const WITHOUT_ROCKSDB: [&str; 11] = [
     "cartwheel-tests",
     "cartwheel-change-feed",
     "cartwheel-counter",
-    "cartwheel-expiry",
     "cartwheel-tally",
 ];
 /// The package that exists to see it: the check of the check.

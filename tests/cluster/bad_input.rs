@@ -23,7 +23,11 @@ fn put(key: Bytes, value: Bytes) -> Put {
         context: Bytes::new(),
         request: RequestId::new(1),
         attributes: None,
-        options: QuorumOptions::default(), ttl_ms: None, condition: None, update: None }
+        options: QuorumOptions::default(),
+        ttl_ms: None,
+        condition: None,
+        update: None,
+    }
 }
 
 #[test]

@@ -38,7 +38,11 @@ async fn every_workload_runs_without_errors_and_says_what_it_cost() {
             (&0.into(), &0.99.into())
         );
     }
-    keys_stay_out_of_other_buckets(&endpoints).await;
+    run(&["put", "default", "mine", "1", "--endpoint", &endpoints])
+        .await
+        .ok();
+    bench(&["--workload", "put", "--bucket", "default"]).await;
+    assert_no_run_left_anything(&endpoints).await;
     let report = bench(&["--workload", "get", "--rate", "100"]).await;
     assert_figures(&report);
     let rate = report["operations_per_second"].as_f64().unwrap();
@@ -79,13 +83,15 @@ async fn the_workloads_of_ycsb_share_the_keys_of_one_name() {
     assert_eq!(keys as u64, 200 + inserted);
 }
 
-async fn keys_stay_out_of_other_buckets(endpoints: &str) {
-    let count = async |bucket: &str| {
-        let list = ["list", bucket, "--endpoint", endpoints];
-        run(&list).await.ok().lines().count()
-    };
-    assert_eq!(count("default").await, 0);
-    assert_eq!(count("cartwheel-bench").await, 5 * 200, "five runs");
+async fn assert_no_run_left_anything(endpoints: &str) {
+    assert_eq!(
+        run(&["list", "default", "--endpoint", endpoints])
+            .await
+            .ok(),
+        "mine\n"
+    );
+    let buckets = run(&["bucket", "list", "--endpoint", endpoints]).await.ok();
+    assert!(!buckets.contains("cartwheel-bench"), "{buckets}");
 }
 
 fn assert_figures(report: &Value) {

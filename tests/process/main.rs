@@ -13,6 +13,7 @@ mod cluster;
 mod command;
 mod completions;
 mod cut_off;
+mod data_types;
 mod dev;
 mod dev_refused;
 mod exit_codes;

@@ -8,7 +8,8 @@ use std::os::unix::fs::PermissionsExt;
 
 use bytes::Bytes;
 use cartwheel::message::client::{
-    BucketCreate, Delete, DeleteBatch, Get, GetBatch, List, Locate, Outcomes, Put, PutBatch,
+    BucketChange, BucketCreate, BucketEdit, BucketUpdate, Delete, DeleteBatch, Get, GetBatch, List,
+    Locate, Outcomes, Put, PutBatch, Scan,
 };
 use cartwheel::message::hello::PeerKind;
 use cartwheel::message::{Kind, Path, Sender, TABLE, decode, encode};
@@ -32,10 +33,10 @@ const USERS: [(&str, Option<(Role, &str)>); 6] = [
 fn first_user_of_message(name: &str) -> &'static str {
     match name {
         "BucketList" | "Status" | "Ring" | "Hints" | "Counters" | "Repair" | "Cluster"
-        | "LayoutHistory" | "Jobs" => "monitor",
-        "Get" | "GetBatch" | "List" | "Locate" | "Tombstone" => "reader",
+        | "LayoutHistory" | "Jobs" | "BucketSizes" => "monitor",
+        "Get" | "GetBatch" | "List" | "Scan" | "Locate" | "Tombstone" => "reader",
         "Put" | "PutBatch" | "Delete" | "DeleteBatch" => "writer",
-        "BucketCreate" => "owner",
+        "BucketCreate" | "BucketChange" => "owner",
         _ => "root",
     }
 }
@@ -46,7 +47,7 @@ fn first_user_of_route(method: &str, path: &str) -> Option<&'static str> {
         (_, "/health/live" | "/health/ready" | "/api/v1/openapi.json") => return None,
         ("get", _) if path.contains("{bucket}") => "reader",
         (_, "/v1/buckets/{bucket}/keys/{key}") => "writer",
-        ("post", "/api/v1/buckets") => "owner",
+        ("post", _) if path.starts_with("/api/v1/buckets") => "owner",
         (_, "/api/v1/users" | "/api/v1/cluster/plan") => "root",
         ("get", _) => "monitor",
         _ => "root",
@@ -83,14 +84,20 @@ fn body_of(name: &str) -> Bytes {
         request,
         attributes: None,
         options,
-        issued, ttl_ms: None, condition: None, update: None };
+        issued,
+        ttl_ms: None,
+        condition: None,
+        update: None,
+    };
     let delete = Delete {
         bucket: bucket(),
         key: key(),
         context: context(),
         request,
         options,
-        issued, condition: None };
+        issued,
+        condition: None,
+    };
     match name {
         "Get" => encode(&get),
         "Put" => encode(&put),
@@ -111,6 +118,21 @@ fn body_of(name: &str) -> Bytes {
         }),
         "BucketCreate" => encode(&BucketCreate {
             bucket: BucketPolicy::default_bucket(3),
+        }),
+        _ => body_without_key(name),
+    }
+}
+
+fn body_without_key(name: &str) -> Bytes {
+    match name {
+        "Scan" => encode(&Scan {
+            bucket: "default".to_owned(),
+            ..Scan::default()
+        }),
+        "BucketChange" => encode(&BucketChange {
+            name: "default".to_owned(),
+            id: None,
+            change: BucketEdit::Update(BucketUpdate::default()),
         }),
         _ => encode(&true),
     }

@@ -91,7 +91,11 @@ pub fn put() -> KeyRequest {
         context: Bytes::new(),
         request: RequestId::new(1),
         attributes: None,
-        options: QuorumOptions::default(), ttl_ms: None, condition: None, update: None })
+        options: QuorumOptions::default(),
+        ttl_ms: None,
+        condition: None,
+        update: None,
+    })
 }
 
 pub fn get() -> KeyRequest {

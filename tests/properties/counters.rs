@@ -27,7 +27,9 @@ fn delete_without_context() -> KeyRequest {
         key: KEY,
         context: bytes::Bytes::new(),
         request: RequestId::new(1),
-        options: QuorumOptions::default(), condition: None })
+        options: QuorumOptions::default(),
+        condition: None,
+    })
 }
 
 /// The operation of the first command for the local replica.

@@ -120,7 +120,9 @@ impl Owners {
             value: (!is_delete).then_some((value, None)),
             siblings_max: 100,
             key_exists: false,
-            now: WallTime(0), terms: None };
+            now: WallTime(0),
+            terms: None,
+        };
         self.owners[at].execute(&key(number), Action::Write(Box::new(write)));
     }
 

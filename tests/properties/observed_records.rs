@@ -49,7 +49,9 @@ impl World {
                 value: Some((Bytes::from_static(value.as_bytes()), None)),
                 siblings_max: 100,
                 key_exists: false,
-                now: WallTime(0), terms: None };
+                now: WallTime(0),
+                terms: None,
+            };
             let command = command(key, Action::Write(Box::new(write)));
             let random = &mut self.random;
             self.replica

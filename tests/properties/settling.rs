@@ -35,7 +35,9 @@ fn put_with(world: &mut World, request: u128, context: Context) -> Context {
         value: Some((Bytes::from_static(b"milk"), None)),
         siblings_max: 100,
         key_exists: false,
-        now: WallTime(0), terms: None };
+        now: WallTime(0),
+        terms: None,
+    };
     match &world.execute(&key(b"cart"), Action::Write(Box::new(write)))[..] {
         [ReplicaReply::Prepared(prepared), ..] => prepared.context.clone(),
         replies => panic!("{replies:?}"),

@@ -93,7 +93,9 @@ fn delete() -> KeyRequest {
         key: KEY,
         context: seen.seal(&secret(), bucket, &KEY),
         request: RequestId::new(1),
-        options: QuorumOptions::default(), condition: None })
+        options: QuorumOptions::default(),
+        condition: None,
+    })
 }
 
 #[test]

@@ -7,6 +7,7 @@ mod bulk_transfers;
 mod cases;
 mod convergence;
 mod counters;
+mod data_types;
 mod deadlines;
 mod dying_clients;
 mod failing_extension;

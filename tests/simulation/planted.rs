@@ -24,12 +24,30 @@ enum Shown {
 
 /// Each bug, and what shows it soonest.
 const BUGS: [(PlantedBug, Shown); 110] = [
-    (PlantedBug::LoseFoldedIncrements, In(cases::data_types::of_a_counter_across_restarts)),
-    (PlantedBug::RemoveUnobservedAdds, In(cases::data_types::of_a_remove_beside_a_concurrent_add)),
-    (PlantedBug::DecideAnywhere, In(cases::data_types::of_racing_conditions)),
-    (PlantedBug::IndexOutsideTheBatch, In(cases::data_types::of_an_index_across_crashes)),
-    (PlantedBug::ExpireConcurrentWrites, In(cases::data_types::of_an_expiry_beside_a_concurrent_write)),
-    (PlantedBug::TakeInADeletedBucket, In(cases::data_types::of_a_recreated_bucket)),
+    (
+        PlantedBug::LoseFoldedIncrements,
+        In(cases::data_types::of_a_counter_across_restarts),
+    ),
+    (
+        PlantedBug::RemoveUnobservedAdds,
+        In(cases::data_types::of_a_remove_beside_a_concurrent_add),
+    ),
+    (
+        PlantedBug::DecideAnywhere,
+        In(cases::data_types::of_racing_conditions),
+    ),
+    (
+        PlantedBug::IndexOutsideTheBatch,
+        In(cases::data_types::of_an_index_across_crashes),
+    ),
+    (
+        PlantedBug::ExpireConcurrentWrites,
+        In(cases::data_types::of_an_expiry_beside_a_concurrent_write),
+    ),
+    (
+        PlantedBug::TakeInADeletedBucket,
+        In(cases::data_types::of_a_recreated_bucket),
+    ),
     (
         PlantedBug::DropBeforeTheProof,
         In(cases::bulk_transfers::from_an_owner_with_the_only_copy),

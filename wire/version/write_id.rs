@@ -6,7 +6,7 @@
 use xxhash_rust::xxh3::Xxh3;
 
 use crate::failpoints::{self, PlantedBug};
-use crate::message::client::{Delete, Put};
+use crate::message::client::{Delete, Put, Update};
 use crate::version::{Attributes, RequestId};
 
 /// Derives a put's request id from the put's content and the caller's id `given`.
@@ -14,7 +14,9 @@ pub fn of_put(given: RequestId, put: &Put) -> RequestId {
     let mut parts = vec![put.bucket.as_bytes(), &put.key, &put.context, &put.value];
     let attributes = put.attributes.as_deref();
     parts.extend(attributes.into_iter().flat_map(texts));
-if put.update == Some(Update::Remove) { parts.push(b"remove"); }
+    if put.update == Some(Update::Remove) {
+        parts.push(b"remove");
+    }
     hashed(given, &parts)
 }
 
@@ -62,7 +64,11 @@ mod tests {
             context: Bytes::new(),
             request: GIVEN,
             attributes: None,
-            options: QuorumOptions::default(), ttl_ms: None, condition: None, update: None }
+            options: QuorumOptions::default(),
+            ttl_ms: None,
+            condition: None,
+            update: None,
+        }
     }
 
     #[test]

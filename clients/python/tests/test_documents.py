@@ -89,6 +89,10 @@ def test_the_guide(reader: Reader) -> None:
     reader.follow((ROOT / "docs" / "GUIDE.md").read_text())
 
 
+def test_the_data_types(reader: Reader) -> None:
+    reader.follow((ROOT / "docs" / "DATA_TYPES.md").read_text())
+
+
 def test_the_readme_of_the_project(reader: Reader) -> None:
     text = (ROOT / "README.md").read_text()
     reader.follow(section(text, "Python") + section(text, "HTTP"))

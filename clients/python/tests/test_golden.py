@@ -8,7 +8,7 @@ import pytest
 from support import ROOT
 
 from cartwheel_client import AsyncClient, Error, ProtocolError, Refusal, Sibling
-from cartwheel_client._core import frames, handshake, layout, messages, refusals
+from cartwheel_client._core import frames, handshake, layout, messages, refusals, scan
 from cartwheel_client._core.operations import Operations
 from cartwheel_client._core.steps import Call, Failure, Frame, Steps
 from cartwheel_client.codec import BYTES
@@ -103,6 +103,29 @@ def test_deletes(bucket: Operations[bytes], monkeypatch: pytest.MonkeyPatch) -> 
     assert converse(one, "018_Delete", "what a context covers", "done").context == CONTEXT
     many = bucket.delete_many([("cart:1001", CONTEXT)], {})
     assert converse(many, "022_DeleteBatch", "one key", "done")[0].context == CONTEXT
+
+
+def test_expiry_conditions_and_updates(
+    bucket: Operations[bytes], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    for label, steps in {
+        "if absent, for half an hour": bucket.put(BLIND, {"ttl": 1800, "if_absent": True}),
+        "add to a set": bucket.change_set("cart:1001", b"milk", "Add", {}),
+        "remove from a set": bucket.change_set("cart:1001", b"milk", "Remove", {}),
+        "subtract from a counter": bucket.increment("cart:1001", -3, {}),
+    }.items():
+        converse(steps, "017_Put", label, "done")
+    monkeypatch.setattr("os.urandom", lambda _: (1).to_bytes(16, "big"))
+    delete = bucket.delete("cart:1001", CONTEXT, None, {"if_unchanged": True})
+    converse(delete, "018_Delete", "if unchanged", "done")
+
+
+def test_scan(bucket: Operations[bytes]) -> None:
+    bucket._name = "files"
+    bounds = {"prefix": "photos/", "start": "photos/2020", "end": "photos/z", "reverse": True}
+    steps = scan.page(bucket, bounds, b"a cursor", 1000, "/")
+    with pytest.raises(Error, match="2 partitions"):
+        converse(steps, "023_Scan", "with every bound", "a key and a common prefix")
 
 
 def test_batches(bucket: Operations[bytes]) -> None:

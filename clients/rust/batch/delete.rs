@@ -65,7 +65,9 @@ impl DeleteItem {
             context: self.context.to_bytes(),
             request: target.new_request_id(),
             issued: target.exchange().clock().issue(),
-            options, condition: None };
+            options,
+            condition: None,
+        };
         if let Some(given) = self.request_id {
             message.request = write_id::of_delete(given, &message);
         }

@@ -54,6 +54,19 @@ impl GetBatch {
         }
     }
 
+    /// Sends the reads, and returns the keys that have a value, in order and with their values. Any failed read is an
+    /// error.
+    pub async fn entries(self) -> Result<Vec<(Bytes, Object)>, Error> {
+        let keys = self.keys.clone();
+        let objects = self
+            .send()
+            .await
+            .into_iter()
+            .collect::<Result<Vec<_>, _>>()?;
+        let entries = keys.into_iter().zip(objects);
+        Ok(entries.filter(|(_, object)| !object.is_absent()).collect())
+    }
+
     /// Sends the reads, like `.await`.
     pub async fn send(self) -> Vec<Result<Object, Error>> {
         let (name, options) = (&self.target.bucket, self.options);

@@ -62,7 +62,11 @@ fn put() -> ClientRequest<()> {
         context: Bytes::new(),
         request: RequestId::new(1),
         attributes: None,
-        options: QuorumOptions::default(), ttl_ms: None, condition: None, update: None };
+        options: QuorumOptions::default(),
+        ttl_ms: None,
+        condition: None,
+        update: None,
+    };
     ClientRequest {
         client: (),
         key_request: KeyRequest::Put(put),

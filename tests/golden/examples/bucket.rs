@@ -1,8 +1,11 @@
 //! Buckets, as clients and as nodes speak of them.
 
-use cartwheel::bucket::{Bucket, BucketDurability};
+use cartwheel::bucket::{Bucket, BucketDurability, ValueType};
 use cartwheel::key::BucketId;
-use cartwheel::message::client::{BucketCreate, BucketDescription, BucketList};
+use cartwheel::message::client::{
+    BucketChange, BucketCreate, BucketDescription, BucketEdit, BucketList, BucketSize, BucketSizes,
+    BucketUpdate,
+};
 use cartwheel::quorum::QuorumKind;
 use cartwheel::version::ConflictRule;
 
@@ -19,7 +22,70 @@ pub fn examples() -> Vec<Example> {
         reply::<BucketCreate>("created", described(carts())),
         request("all", BucketList {}),
         reply::<BucketList>("every rule", buckets.map(described).to_vec()),
+        request(
+            "an update of every field",
+            change(BucketEdit::Update(update())),
+        ),
+        request("a truncation", change(BucketEdit::Truncate)),
+        request(
+            "a deletion, by name alone",
+            BucketChange {
+                id: None,
+                ..change(BucketEdit::Delete)
+            },
+        ),
+        reply::<BucketChange>(
+            "sets and counters",
+            [ValueType::Set, ValueType::Counter]
+                .map(typed)
+                .map(described)
+                .to_vec(),
+        ),
+        request("all", BucketSizes {}),
+        reply::<BucketSizes>(
+            "one bucket",
+            vec![BucketSize {
+                name: "carts".to_owned(),
+                keys: 1200,
+                bytes: 150_000,
+            }],
+        ),
     ]
+}
+
+fn change(change: BucketEdit) -> BucketChange {
+    let Bucket { name, id, .. } = carts();
+    BucketChange {
+        name,
+        id: Some(id),
+        change,
+    }
+}
+
+fn update() -> BucketUpdate {
+    BucketUpdate {
+        r: Some(QuorumKind::Local),
+        w: Some(3.into()),
+        pr: Some(1),
+        pw: Some(2),
+        dw: Some(3),
+        strict: Some(true),
+        key_len_max: Some(64),
+        value_len_max: Some(4096),
+        siblings_max: Some(10),
+        ttl_ms: Some(1_800_000),
+    }
+}
+
+fn typed(value_type: ValueType) -> Bucket {
+    Bucket {
+        id: BucketId(0xA000_0001),
+        name: format!("{value_type}s"),
+        ttl_ms: 60_000,
+        ordered: true,
+        value_type,
+        ..default()
+    }
 }
 
 fn default() -> Bucket {

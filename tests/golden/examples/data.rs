@@ -177,7 +177,7 @@ fn attributes() -> Box<Attributes> {
     })
 }
 
-fn put() -> Put {
+pub fn put() -> Put {
     Put {
         issued: Some(Issued {
             stamp: Stamp(1_800_000_000_000 << 16),
@@ -189,7 +189,11 @@ fn put() -> Put {
         context: Bytes::new(),
         request: RequestId::new(0x0011_2233_4455_6677_8899_aabb_ccdd_eeff),
         attributes: None,
-        options: QuorumOptions::default(), ttl_ms: None, condition: None, update: None }
+        options: QuorumOptions::default(),
+        ttl_ms: None,
+        condition: None,
+        update: None,
+    }
 }
 
 fn put_with_attributes() -> Put {
@@ -211,7 +215,7 @@ fn put_done() -> PutDone {
     }
 }
 
-fn delete() -> Delete {
+pub fn delete() -> Delete {
     Delete {
         issued: Some(Issued {
             stamp: Stamp(1_800_000_000_000 << 16),
@@ -221,7 +225,9 @@ fn delete() -> Delete {
         key: key(),
         context: context(),
         request: RequestId::new(1),
-        options: QuorumOptions::default(), condition: None }
+        options: QuorumOptions::default(),
+        condition: None,
+    }
 }
 
 fn deleted() -> Deleted {

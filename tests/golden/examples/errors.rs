@@ -9,7 +9,7 @@ use cartwheel::message::hello::{PROTOCOL_VERSIONS, VersionRange};
 use cartwheel::node::NodeId;
 use cartwheel::version::{ContextError, SecretDigest};
 
-use super::{Example, error};
+use super::{Example, data_types, error};
 
 pub fn examples() -> Vec<Example> {
     let mut examples: Vec<Example> = [
@@ -20,6 +20,7 @@ pub fn examples() -> Vec<Example> {
         of_the_outcome(),
         between_nodes(),
         of_users(),
+        data_types::errors(),
     ]
     .into_iter()
     .flatten()
@@ -400,6 +401,7 @@ mod tests {
             of_the_outcome(),
             between_nodes(),
             of_users(),
+            data_types::errors(),
         ];
         let (labels, mut errors): (Vec<_>, Vec<_>) = groups.into_iter().flatten().unzip();
         for (label, error) in labels.iter().zip(&errors) {

@@ -4,6 +4,7 @@
 mod bucket;
 mod clock;
 mod data;
+mod data_types;
 mod errors;
 mod explain;
 mod hello;
@@ -59,6 +60,7 @@ pub enum Part {
 pub fn all() -> Vec<Example> {
     let mut all = hello::examples();
     all.extend(data::examples());
+    all.extend(data_types::examples());
     all.extend(bucket::examples());
     all.extend(status::examples());
     all.extend(replica::examples());

@@ -9,7 +9,7 @@ use cartwheel::message::client::RequestError;
 use cartwheel::message::replica::{
     Address, Forward, ForwardItem, Forwarded, ForwardedItem, HintPull, HintsPulled, ReplicaGet,
     ReplicaGetItem, ReplicaGot, ReplicaList, ReplicaListed, ReplicaPut, ReplicaPutItem,
-    ReplicaStored,
+    ReplicaScan, ReplicaScanned, ReplicaStored,
 };
 use cartwheel::node::{NodeId, OperationId};
 use cartwheel::replica::{RecordReply, ReplicaError, Summary};
@@ -20,7 +20,7 @@ use cartwheel::version::Digest;
 use super::{Example, reply, request};
 
 pub fn examples() -> Vec<Example> {
-    [puts(), gets(), forwards(), listings(), hints()]
+    [puts(), gets(), forwards(), listings(), scans(), hints()]
         .into_iter()
         .flatten()
         .collect()
@@ -151,6 +151,31 @@ fn listings() -> Vec<Example> {
                 through: Bytes::new(),
             },
         ),
+    ]
+}
+
+fn scans() -> Vec<Example> {
+    let scan = ReplicaScan {
+        bucket: BucketId(0xA000_0001),
+        from: Bytes::from_static(b"photos/"),
+        until: Some(Bytes::from_static(b"photos0")),
+        reverse: true,
+        prefix_len: 7,
+        delimiter: Bytes::from_static(b"/"),
+        limit: 1000,
+    };
+    let scanned = ReplicaScanned {
+        view: VIEW,
+        names: vec![
+            (Bytes::from_static(b"photos/index"), false),
+            (Bytes::from_static(b"photos/2021/"), true),
+        ],
+        rest: Some(Bytes::from_static(b"photos/2021")),
+        lacking: vec![255],
+    };
+    vec![
+        request("backwards, by prefix", scan),
+        reply::<ReplicaScan>("two names, and more", scanned),
     ]
 }
 

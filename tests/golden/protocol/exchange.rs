@@ -105,7 +105,11 @@ fn put() -> Put {
         context: Bytes::new(),
         request: RequestId::new(0x0011_2233_4455_6677_8899_aabb_ccdd_eeff),
         attributes: attributes(),
-        options: QuorumOptions::default(), ttl_ms: None, condition: None, update: None }
+        options: QuorumOptions::default(),
+        ttl_ms: None,
+        condition: None,
+        update: None,
+    }
 }
 
 fn attributes() -> Option<Box<Attributes>> {

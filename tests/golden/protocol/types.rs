@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use cartwheel::bucket::{Bucket, BucketDurability};
+use cartwheel::bucket::{Bucket, BucketDurability, ValueType};
 use cartwheel::counters::{
     CoordinatorCounters, LatencyCounters, OutcomeCounters, OverloadCounters, RefusalCounters,
     ReplicaCounters, RequestCounters, RequestLatencies, ScrubCounters, SiblingCounters,
@@ -13,18 +13,19 @@ use cartwheel::layout::{EpochRecord, MemberEvent, View};
 use cartwheel::listing::CursorError;
 use cartwheel::membership::MemberState;
 use cartwheel::message::client::{
-    BucketCreate, BucketDescription, BucketList, ClockStatus, Cluster, ClusterDescription,
-    ClusterMember, Counters, CountersDescription, Delete, DeleteBatch, Deleted, ErrorKind, Explain,
-    ExplainEvent, ExplainStep, ExtensionState, ExtensionStatus, Founding, FoundingDescription, Get,
-    GetBatch, Got, Grant, Hints, HintsDescription, HintsForOwner, JobChange, JobDescription,
-    JobKind, JobState, Jobs, JobsChange, JobsDescription, LayoutCancel, LayoutCommit,
-    LayoutHistory, LayoutPlan, LayoutStage, List, Listed, Locate, Located, Login, MemberChange,
-    MemberDescription, MemberShare, Outcomes, PeerRepair, PeerStatus, PlanWarning, PlannedLayout,
-    Put, PutBatch, PutDone, QuorumOptions, RebuildStatus, Repair, RepairDescription, RepairNow,
-    RequestError, Ring, RingDescription, Role, ShardStatus, Sibling, SliceLeaves, SlicePage,
+    BucketChange, BucketCreate, BucketDescription, BucketEdit, BucketList, BucketSize, BucketSizes,
+    BucketUpdate, ClockStatus, Cluster, ClusterDescription, ClusterMember, Condition, Counters,
+    CountersDescription, Delete, DeleteBatch, Deleted, ErrorKind, Explain, ExplainEvent,
+    ExplainStep, ExtensionState, ExtensionStatus, Founding, FoundingDescription, Get, GetBatch,
+    Got, Grant, Hints, HintsDescription, HintsForOwner, JobChange, JobDescription, JobKind,
+    JobState, Jobs, JobsChange, JobsDescription, LayoutCancel, LayoutCommit, LayoutHistory,
+    LayoutPlan, LayoutStage, List, Listed, Locate, Located, Login, MemberChange, MemberDescription,
+    MemberShare, Outcomes, PeerRepair, PeerStatus, PlanWarning, PlannedLayout, Put, PutBatch,
+    PutDone, QuorumOptions, RebuildStatus, Repair, RepairDescription, RepairNow, RequestError,
+    Ring, RingDescription, Role, Scan, Scanned, ShardStatus, Sibling, SliceLeaves, SlicePage,
     SliceProof, SliceRead, SliceSums, SliceWrite, SliceWritten, StagedChange, Status,
-    StatusDescription, Tombstone, TombstoneDescription, TombstoneWait, UserChange, UserDescription,
-    UserEdit, UserList,
+    StatusDescription, Tombstone, TombstoneDescription, TombstoneWait, Update, UserChange,
+    UserDescription, UserEdit, UserList,
 };
 use cartwheel::message::hello::{Hello, PeerKind, RebuildState, VersionRange, Welcome};
 use cartwheel::message::{Kind, TABLE};
@@ -110,15 +111,28 @@ fn structs() -> Vec<(&'static str, Shape)> {
         Welcome
     ];
     shapes.extend(counters());
-    shapes.extend(shapes![
+    shapes.extend(others());
+    shapes
+}
+
+fn others() -> Vec<(&'static str, Shape)> {
+    let mut shapes = shapes![
         SliceLeaves,
         SlicePage,
         SliceRead,
         SliceSums,
         SliceWrite,
         SliceWritten
-    ]);
+    ];
     shapes.extend(shapes![Grant, Login, UserChange, UserDescription, UserList]);
+    shapes.extend(shapes![
+        BucketChange,
+        BucketSize,
+        BucketSizes,
+        BucketUpdate,
+        Scan,
+        Scanned
+    ]);
     shapes.push(("Outcomes<T>", shape_of::<Outcomes<Got>>()));
     shapes
 }
@@ -177,7 +191,11 @@ fn enums() -> Vec<(&'static str, Shape, VariantShape)> {
         JobKind,
         JobState,
         Role,
-        UserEdit
+        UserEdit,
+        BucketEdit,
+        Condition,
+        Update,
+        ValueType
     ];
     shapes.push((
         "RequestError",

@@ -284,7 +284,11 @@ impl Cluster {
             context: seen.context.clone(),
             request: RequestId::new(value as u128),
             attributes: None,
-            options: QuorumOptions::default(), ttl_ms: None, condition: None, update: None });
+            options: QuorumOptions::default(),
+            ttl_ms: None,
+            condition: None,
+            update: None,
+        });
         if !target(&self.around.ring)
             .owners()
             .contains(&self.nodes[via].id)
@@ -325,7 +329,9 @@ impl Cluster {
             key: Bytes::from_static(KEY),
             context: seen.context.clone(),
             request: RequestId::new(u128::MAX - self.clients.calls.len() as u128),
-            options: QuorumOptions::default(), condition: None });
+            options: QuorumOptions::default(),
+            condition: None,
+        });
         self.ask(via, key_request, Wanted::Delete { seen });
     }
 

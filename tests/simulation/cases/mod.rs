@@ -6,6 +6,8 @@ pub mod bulk_transfers;
 pub mod clocks;
 pub mod corruption;
 pub mod credits;
+pub mod data_types;
+pub mod data_types_under_faults;
 pub mod dead_clients;
 pub mod deletes;
 pub mod dying_changes;

@@ -98,7 +98,9 @@ pub fn range(from: &str, until: &str) -> Range {
         from: Bytes::copy_from_slice(from.as_bytes()),
         until: Bytes::copy_from_slice(until.as_bytes()),
         entries_max: 1000,
-        bytes_max: 1 << 20, is_reversed: false }
+        bytes_max: 1 << 20,
+        is_reversed: false,
+    }
 }
 
 fn keys(read: &RangeRead) -> Vec<Bytes> {

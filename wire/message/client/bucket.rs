@@ -64,18 +64,19 @@ impl BucketUpdate {
     /// The updated policy, which is not checked yet.
     pub fn applied_to(self, bucket: &Bucket) -> Bucket {
         Bucket {
-r: self.r.unwrap_or(bucket.r),
-w: self.w.unwrap_or(bucket.w),
-pr: self.pr.unwrap_or(bucket.pr),
-pw: self.pw.unwrap_or(bucket.pw),
-dw: self.dw.unwrap_or(bucket.dw),
-strict: self.strict.unwrap_or(bucket.strict),
-key_len_max: self.key_len_max.unwrap_or(bucket.key_len_max),
-value_len_max: self.value_len_max.unwrap_or(bucket.value_len_max),
-siblings_max: self.siblings_max.unwrap_or(bucket.siblings_max),
-ttl_ms: self.ttl_ms.unwrap_or(bucket.ttl_ms),
-..bucket.clone()
-        }.resolved()
+            r: self.r.unwrap_or(bucket.r),
+            w: self.w.unwrap_or(bucket.w),
+            pr: self.pr.unwrap_or(bucket.pr),
+            pw: self.pw.unwrap_or(bucket.pw),
+            dw: self.dw.unwrap_or(bucket.dw),
+            strict: self.strict.unwrap_or(bucket.strict),
+            key_len_max: self.key_len_max.unwrap_or(bucket.key_len_max),
+            value_len_max: self.value_len_max.unwrap_or(bucket.value_len_max),
+            siblings_max: self.siblings_max.unwrap_or(bucket.siblings_max),
+            ttl_ms: self.ttl_ms.unwrap_or(bucket.ttl_ms),
+            ..bucket.clone()
+        }
+        .resolved()
     }
 }
 

@@ -1,9 +1,9 @@
 //! Possible errors of each kind of request.
 
 use super::{
-    BucketCreate, Delete, DeleteBatch, Get, GetBatch, JobsChange, LayoutCancel, LayoutCommit,
-    LayoutPlan, LayoutStage, List, Locate, MemberChange, Put, PutBatch, RequestError, Tombstone,
-    UserChange,
+    BucketChange, BucketCreate, Delete, DeleteBatch, Get, GetBatch, JobsChange, LayoutCancel,
+    LayoutCommit, LayoutPlan, LayoutStage, List, Locate, MemberChange, Put, PutBatch, RequestError,
+    Scan, Tombstone, UserChange,
 };
 use crate::message::hello::Hello;
 use crate::message::{Kind, Message};
@@ -25,28 +25,47 @@ impl RequestError {
                 kind != Hello::KIND && !is_of_batches(kind)
             }
             Self::BatchTooLong { .. } => is_of_batches(kind),
-            Self::UnknownBucket { .. } => names_a_key(kind) || kind == List::KIND,
+            Self::UnknownBucket { .. } => {
+                names_a_key(kind)
+                    || lists(kind)
+                    || matches!(kind, BucketChange::KIND | SliceWrite::KIND)
+            }
             Self::KeyLength { .. } => names_a_key(kind),
             Self::BadQuorum { .. } | Self::BadContext(_) => kind == Get::KIND || writes(kind),
             Self::QuorumUnreachable { .. } => {
                 writes(kind)
                     || matches!(
                         kind,
-                        Get::KIND | BucketCreate::KIND | JobsChange::KIND | UserChange::KIND
+                        Get::KIND
+                            | BucketCreate::KIND
+                            | BucketChange::KIND
+                            | JobsChange::KIND
+                            | UserChange::KIND
                     )
             }
-            Self::OwnersDown { .. } => names_a_key(kind) || kind == List::KIND,
+            Self::OwnersDown { .. } => names_a_key(kind) || lists(kind),
             Self::RecordTooLarge { .. }
             | Self::NotCaughtUp { .. }
             | Self::NoOwnerReplied { .. } => kind == Get::KIND,
             Self::ContextRequired
+            | Self::ConditionFailed { .. }
+            | Self::WrongType { .. }
             | Self::ClockOff { .. }
             | Self::WrongStamp { .. }
-            | Self::Outranked { .. }
-            | Self::NotStored { .. } => writes(kind),
-            Self::NotServing { .. } => writes(kind) || kind == Hello::KIND,
+            | Self::Outranked { .. } => writes(kind),
+            Self::NotStored { .. } => writes(kind) || kind == SliceWrite::KIND,
+            Self::DiskFull { .. } => matches!(kind, Put::KIND | SliceWrite::KIND),
+            Self::NotServing { .. } => {
+                writes(kind)
+                    || matches!(
+                        kind,
+                        Hello::KIND | SliceRead::KIND | SliceLeaves::KIND | SliceWrite::KIND
+                    )
+            }
             Self::StoreFailed { .. } => {
-                writes(kind) || is_voted_on(kind) || kind == Tombstone::KIND
+                writes(kind)
+                    || is_voted_on(kind)
+                    || matches!(kind, Tombstone::KIND | SliceRead::KIND | SliceWrite::KIND)
             }
             Self::LayoutUndecided { .. } => is_voted_on(kind),
             Self::LayoutRefused { .. } => {
@@ -58,11 +77,15 @@ impl RequestError {
             }
             Self::ValueTooLarge { .. }
             | Self::AttributesTooLarge { .. }
-            | Self::DiskFull { .. }
+            | Self::CounterOverflow { .. }
+            | Self::SetFull { .. }
+            | Self::IncrementInDoubt
             | Self::TooManySiblings { .. } => kind == Put::KIND,
-            Self::BadCursor(_) => kind == List::KIND,
+            Self::BadCursor(_) => lists(kind),
+            Self::NotOrdered { .. } => kind == Scan::KIND,
             Self::BadUser { .. } => kind == UserChange::KIND,
-            Self::BucketExists { .. } | Self::BadBucket { .. } => kind == BucketCreate::KIND,
+            Self::BucketExists { .. } => kind == BucketCreate::KIND,
+            Self::BadBucket { .. } => matches!(kind, BucketCreate::KIND | BucketChange::KIND),
             // These errors end a connection, an item of a batch, or a request of a node or an extension.
             Self::BadFrame { .. }
             | Self::AnswerTooLarge { .. }
@@ -80,6 +103,10 @@ fn writes(kind: Kind) -> bool {
     matches!(kind, Put::KIND | Delete::KIND)
 }
 
+fn lists(kind: Kind) -> bool {
+    matches!(kind, List::KIND | Scan::KIND)
+}
+
 fn names_a_key(kind: Kind) -> bool {
     matches!(
         kind,
@@ -95,6 +122,7 @@ fn is_voted_on(kind: Kind) -> bool {
     matches!(
         kind,
         BucketCreate::KIND
+            | BucketChange::KIND
             | JobsChange::KIND
             | UserChange::KIND
             | LayoutCommit::KIND

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::users::{ALL_BUCKETS, Role};
 use super::{ErrorKind, Sibling};
+use crate::bucket::ValueType;
 use crate::fixed_settings::SettingConflict;
 use crate::limits::RETRY_AFTER_MS;
 use crate::listing::CursorError;
@@ -299,28 +300,40 @@ pub enum RequestError {
     /// The change of a user is invalid.
     #[error("users are unchanged: {cause}")]
     BadUser { cause: String },
-/// The condition of a write does not hold.
-#[error("the condition failed: the key has {}", if *exists { "another value" } else { "no value" })]
-ConditionFailed { exists: bool },
-/// The operation does not fit the type of the bucket.
-#[error("a bucket of type {value_type} has no operation {operation}")]
-WrongType { value_type: ValueType, operation: String },
-/// The counter would leave the range of a signed 64-bit number.
-#[error("adding {delta} to {total} would overflow the counter")]
-CounterOverflow {
-    /// The total as decimal text: concurrent increments may have taken it beyond 64 bits.
-    total: String,
-    delta: i64,
-},
-/// The set has reached its limit of elements or bytes.
-#[error("the set would have {elements} elements (limit {elements_max}) and {bytes} bytes (limit {bytes_max}): remove some")]
-SetFull { elements: u64, elements_max: u64, bytes: u64, bytes_max: u64 },
-/// An earlier attempt of an increment may have been applied, so the increment is not applied again.
-#[error("the increment may or may not have been applied, and a retry could count it twice")]
-IncrementInDoubt,
-/// Only an ordered bucket lists keys by prefix or range.
-#[error("the bucket {name:?} is not ordered: create a bucket with `ordered` to list by prefix or range")]
-NotOrdered { name: String },
+    /// The condition of a write does not hold.
+    #[error("the condition failed: the key has {}", if *exists { "another value" } else { "no value" })]
+    ConditionFailed { exists: bool },
+    /// The operation does not fit the type of the bucket.
+    #[error("a bucket of type {value_type} has no operation {operation}")]
+    WrongType {
+        value_type: ValueType,
+        operation: String,
+    },
+    /// The counter would leave the range of a signed 64-bit number.
+    #[error("adding {delta} to {total} would overflow the counter")]
+    CounterOverflow {
+        /// The total as decimal text: concurrent increments may have taken it beyond 64 bits.
+        total: String,
+        delta: i64,
+    },
+    /// The set has reached its limit of elements or bytes.
+    #[error(
+        "the set would have {elements} elements (limit {elements_max}) and {bytes} bytes (limit {bytes_max}): remove some"
+    )]
+    SetFull {
+        elements: u64,
+        elements_max: u64,
+        bytes: u64,
+        bytes_max: u64,
+    },
+    /// An earlier attempt of an increment may have been applied, so the increment is not applied again.
+    #[error("the increment may or may not have been applied, and a retry could count it twice")]
+    IncrementInDoubt,
+    /// Only an ordered bucket lists keys by prefix or range.
+    #[error(
+        "the bucket {name:?} is not ordered: create a bucket with `ordered` to list by prefix or range"
+    )]
+    NotOrdered { name: String },
     /// An error of a newer node, whose details this version can't decode.
     #[error("{message}")]
     Other { kind: ErrorKind, message: String },

@@ -41,7 +41,8 @@ impl RequestError {
             | Self::StoreFailed { .. }
             | Self::Restarted { .. }
             | Self::LayoutUndecided { .. }
-            | Self::IncrementInDoubt | Self::CallLost { .. } => ErrorKind::OutcomeUnknown,
+            | Self::IncrementInDoubt
+            | Self::CallLost { .. } => ErrorKind::OutcomeUnknown,
             Self::UnknownKind { .. }
             | Self::Malformed { .. }
             | Self::BadFrame { .. }
@@ -58,11 +59,16 @@ impl RequestError {
             | Self::BadCursor(_)
             | Self::WrongStamp { .. }
             | Self::BadBucket { .. }
-            | Self::WrongType { .. } | Self::NotOrdered { .. } | Self::BadUser { .. } => ErrorKind::FixRequest,
+            | Self::WrongType { .. }
+            | Self::NotOrdered { .. }
+            | Self::BadUser { .. } => ErrorKind::FixRequest,
             Self::ContextRequired
             | Self::TooManySiblings { .. }
             | Self::RecordTooLarge { .. }
-            | Self::ConditionFailed { .. } | Self::CounterOverflow { .. } | Self::SetFull { .. } | Self::BucketExists { .. } => ErrorKind::Conflict,
+            | Self::ConditionFailed { .. }
+            | Self::CounterOverflow { .. }
+            | Self::SetFull { .. }
+            | Self::BucketExists { .. } => ErrorKind::Conflict,
             Self::WrongCluster { .. }
             | Self::UnsupportedVersion { .. }
             | Self::DuplicateNode { .. }
@@ -83,7 +89,10 @@ impl RequestError {
             // `Outranked` needs a new stamp. After `CallLost`, the request would crash the extension on any node.
             ErrorKind::OutcomeUnknown => !matches!(
                 self,
-                Self::IncrementInDoubt | Self::Outranked { .. } | Self::CallLost { .. } | Self::LayoutUndecided { .. }
+                Self::IncrementInDoubt
+                    | Self::Outranked { .. }
+                    | Self::CallLost { .. }
+                    | Self::LayoutUndecided { .. }
             ),
             ErrorKind::FixRequest | ErrorKind::Conflict | ErrorKind::NotAllowed => false,
         }

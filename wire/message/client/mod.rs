@@ -19,15 +19,18 @@ mod status;
 mod tombstone;
 mod users;
 
-pub use bucket::{BucketChange, BucketCreate, BucketDescription, BucketEdit, BucketList, BucketSize, BucketSizes, BucketUpdate};
+pub use bucket::{
+    BucketChange, BucketCreate, BucketDescription, BucketEdit, BucketList, BucketSize, BucketSizes,
+    BucketUpdate,
+};
 pub use cluster::{
     Cluster, ClusterDescription, ClusterMember, LayoutCancel, LayoutCommit, LayoutHistory,
     LayoutPlan, LayoutStage, MemberChange, MemberShare, PlanWarning, PlannedLayout, StagedChange,
 };
 pub use counters::{Counters, CountersDescription};
 pub use data::{
-    Condition, CountedBatch, Update, Delete, DeleteBatch, Deleted, Get, GetBatch, Got, Outcomes, Put, PutBatch,
-    PutDone, QuorumOptions, Sibling,
+    Condition, CountedBatch, Delete, DeleteBatch, Deleted, Get, GetBatch, Got, Outcomes, Put,
+    PutBatch, PutDone, QuorumOptions, Sibling, Update,
 };
 pub use error::RequestError;
 pub use error_kind::ErrorKind;

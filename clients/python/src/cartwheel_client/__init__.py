@@ -1,26 +1,32 @@
 """Blocking and asyncio client for the Cartwheel key-value store."""
 
 from .async_client import AsyncBucket, AsyncClient
+from .async_data_types import AsyncCounter, AsyncSet
 from .client import Bucket, Client
 from .codec import BYTES, JSON, TEXT, Codec
+from .data_types import Counter, Set
 from .errors import (
     Attempt,
     BadContext,
     BadValue,
     BatchError,
+    ConditionFailed,
     Conflict,
     ContextRequired,
+    CounterOverflow,
     Error,
     Forbidden,
     IncompleteListing,
     InvalidRequest,
     NotAllowed,
+    NotOrdered,
     OutcomeUnknown,
     Overloaded,
     ProtocolError,
     RecordTooLarge,
     Refusal,
     RequestTooLong,
+    SetFull,
     TimedOut,
     TlsRequired,
     TooManySiblings,
@@ -28,10 +34,21 @@ from .errors import (
     Unavailable,
     UnknownBucket,
     Unreachable,
+    WrongType,
 )
-from .options import Quorum, ReadOptions, UpdateOptions, WriteOptions
+from .options import (
+    DeleteOptions,
+    ExpiringOptions,
+    PutOptions,
+    Quorum,
+    ReadOptions,
+    ScanOptions,
+    Ttl,
+    UpdateOptions,
+    WriteOptions,
+)
 from .tls import Tls
-from .values import Key, Object, PutItem, Sibling, Updated, Written
+from .values import Key, Object, PutItem, ScanPage, Sibling, Updated, Written
 
 __all__ = [
     "BYTES",
@@ -39,6 +56,8 @@ __all__ = [
     "TEXT",
     "AsyncBucket",
     "AsyncClient",
+    "AsyncCounter",
+    "AsyncSet",
     "Attempt",
     "BadContext",
     "BadValue",
@@ -46,29 +65,41 @@ __all__ = [
     "Bucket",
     "Client",
     "Codec",
+    "ConditionFailed",
     "Conflict",
     "ContextRequired",
+    "Counter",
+    "CounterOverflow",
+    "DeleteOptions",
     "Error",
+    "ExpiringOptions",
     "Forbidden",
     "IncompleteListing",
     "InvalidRequest",
     "Key",
     "NotAllowed",
+    "NotOrdered",
     "Object",
     "OutcomeUnknown",
     "Overloaded",
     "ProtocolError",
     "PutItem",
+    "PutOptions",
     "Quorum",
     "ReadOptions",
     "RecordTooLarge",
     "Refusal",
     "RequestTooLong",
+    "ScanOptions",
+    "ScanPage",
+    "Set",
+    "SetFull",
     "Sibling",
     "TimedOut",
     "Tls",
     "TlsRequired",
     "TooManySiblings",
+    "Ttl",
     "Unauthenticated",
     "Unavailable",
     "UnknownBucket",
@@ -77,4 +108,5 @@ __all__ = [
     "Updated",
     "WriteOptions",
     "Written",
+    "WrongType",
 ]

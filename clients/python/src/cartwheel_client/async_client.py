@@ -3,14 +3,22 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping
-from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
+from typing import TYPE_CHECKING, Any, TypeVar, overload
 
 from ._base import BaseClient
 from ._core.operations import Operations
 from ._core.update import Update
 from ._io.asynchronous import Transport
+from .async_data_types import AsyncDataTypes
 from .codec import BYTES, Codec
-from .options import ReadOptions, UpdateOptions, WriteOptions
+from .options import (
+    DeleteOptions,
+    ExpiringOptions,
+    PutOptions,
+    ReadOptions,
+    UpdateOptions,
+    WriteOptions,
+)
 from .values import Key, Object, PutItem, Updated, Written
 
 if TYPE_CHECKING:
@@ -47,11 +55,8 @@ class AsyncClient(BaseClient):
         await self.close()
 
 
-class AsyncBucket(Generic[T]):
+class AsyncBucket(AsyncDataTypes[T]):
     """The keys of one bucket; see `AsyncClient.bucket`."""
-
-    def __init__(self, transport: Transport, operations: Operations[T]) -> None:
-        self._run, self._operations = transport.run, operations
 
     async def get(
         self, key: Key, *, context: bytes = b"", **options: Unpack[ReadOptions]
@@ -83,7 +88,7 @@ class AsyncBucket(Generic[T]):
         content_type: str | None = None,
         metadata: Mapping[str, str] | None = None,
         request_id: str | bytes | None = None,
-        **options: Unpack[WriteOptions],
+        **options: Unpack[PutOptions],
     ) -> Written:
         """Replaces the values that `context` covers. Without a context, this adds a sibling.
 
@@ -99,7 +104,7 @@ class AsyncBucket(Generic[T]):
         context: bytes,
         *,
         request_id: str | bytes | None = None,
-        **options: Unpack[WriteOptions],
+        **options: Unpack[DeleteOptions],
     ) -> Written:
         """Removes the values that `context` covers; a concurrent write survives."""
         return await self._run(self._operations.delete(key, context, request_id, options))
@@ -111,7 +116,7 @@ class AsyncBucket(Generic[T]):
         return await self._run(self._operations.get_many(keys, options))
 
     async def put_many(
-        self, items: Iterable[PutItem[T]], **options: Unpack[WriteOptions]
+        self, items: Iterable[PutItem[T]], **options: Unpack[ExpiringOptions]
     ) -> list[Written]:
         """Writes independent items in batches. Raises `BatchError` if any fails."""
         return await self._run(self._operations.put_many(items, options))

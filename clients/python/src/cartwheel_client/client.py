@@ -3,14 +3,22 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
+from typing import TYPE_CHECKING, Any, TypeVar, overload
 
 from ._base import BaseClient
 from ._core.operations import Operations
 from ._core.update import Update
 from ._io.blocking import Transport
 from .codec import BYTES, Codec
-from .options import ReadOptions, UpdateOptions, WriteOptions
+from .data_types import DataTypes
+from .options import (
+    DeleteOptions,
+    ExpiringOptions,
+    PutOptions,
+    ReadOptions,
+    UpdateOptions,
+    WriteOptions,
+)
 from .values import Key, Object, PutItem, Updated, Written
 
 if TYPE_CHECKING:
@@ -44,11 +52,8 @@ class Client(BaseClient):
         self.close()
 
 
-class Bucket(Generic[T]):
+class Bucket(DataTypes[T]):
     """The keys of one bucket; see `Client.bucket`."""
-
-    def __init__(self, transport: Transport, operations: Operations[T]) -> None:
-        self._run, self._operations = transport.run, operations
 
     def get(self, key: Key, *, context: bytes = b"", **options: Unpack[ReadOptions]) -> Object[T]:
         """Reads a key. With a `context`, the result is at least as new as that context."""
@@ -78,7 +83,7 @@ class Bucket(Generic[T]):
         content_type: str | None = None,
         metadata: Mapping[str, str] | None = None,
         request_id: str | bytes | None = None,
-        **options: Unpack[WriteOptions],
+        **options: Unpack[PutOptions],
     ) -> Written:
         """Replaces the values that `context` covers. Without a context, this adds a sibling.
 
@@ -94,7 +99,7 @@ class Bucket(Generic[T]):
         context: bytes,
         *,
         request_id: str | bytes | None = None,
-        **options: Unpack[WriteOptions],
+        **options: Unpack[DeleteOptions],
     ) -> Written:
         """Removes the values that `context` covers; a concurrent write survives."""
         return self._run(self._operations.delete(key, context, request_id, options))
@@ -104,7 +109,7 @@ class Bucket(Generic[T]):
         return self._run(self._operations.get_many(keys, options))
 
     def put_many(
-        self, items: Iterable[PutItem[T]], **options: Unpack[WriteOptions]
+        self, items: Iterable[PutItem[T]], **options: Unpack[ExpiringOptions]
     ) -> list[Written]:
         """Writes independent items in batches. Raises `BatchError` if any fails."""
         return self._run(self._operations.put_many(items, options))

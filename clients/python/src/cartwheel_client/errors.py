@@ -81,6 +81,14 @@ class BadContext(InvalidRequest):
     """The context was not made by this cluster for this key."""
 
 
+class WrongType(InvalidRequest):
+    """The operation does not fit the type of the bucket: bytes, set or counter."""
+
+
+class NotOrdered(InvalidRequest):
+    """Only an ordered bucket can be scanned."""
+
+
 class RequestTooLong(InvalidRequest):
     """The request is over the frame limit of the nodes, and was not sent."""
 
@@ -102,6 +110,18 @@ class RecordTooLarge(Conflict):
 
 class ContextRequired(Conflict):
     """The write needs the context of a read. This error has no values: read the key."""
+
+
+class ConditionFailed(Conflict):
+    """The condition of the write does not hold. This error has no values: read the key."""
+
+
+class SetFull(Conflict):
+    """The set has reached its limit of elements or bytes. This error has no values."""
+
+
+class CounterOverflow(Conflict):
+    """The counter would leave the range of a signed 64-bit number. This error has no values."""
 
 
 class NotAllowed(Error):

@@ -1,9 +1,13 @@
 """The keyword options of requests. An option that is left out takes the bucket's setting."""
 
+from datetime import timedelta
 from typing import Literal, TypeAlias, TypedDict
 
 Quorum: TypeAlias = int | Literal["one", "quorum", "all", "local", "each"]
 """A consistency level: a number of replicas, or its name."""
+
+Ttl: TypeAlias = float | timedelta | Literal["never"]
+"""A time to live: seconds, a `timedelta`, or "never" despite the bucket's time to live."""
 
 
 class _Options(TypedDict, total=False):
@@ -33,6 +37,41 @@ class WriteOptions(_Options, total=False):
     """Acknowledgements that must come from owners."""
     dw: int
     """Acknowledgements that must be synced to disk."""
+
+
+class ExpiringOptions(WriteOptions, total=False):
+    """Options of the writes that may expire."""
+
+    ttl: Ttl | None
+    """The time to live; by default that of the bucket."""
+
+
+class DeleteOptions(WriteOptions, total=False):
+    """Options of `delete`."""
+
+    if_unchanged: bool
+    """Raise `ConditionFailed` unless the key has a value, and the context covers all its values."""
+
+
+class PutOptions(ExpiringOptions, DeleteOptions, total=False):
+    """Options of `put`. Across a network partition, two conditional puts may both succeed."""
+
+    if_absent: bool
+    """Raise `ConditionFailed` if the key has a value."""
+
+
+class ScanOptions(TypedDict, total=False):
+    """The keys of a scan, which must meet `prefix`, `start` and `end` together."""
+
+    prefix: str | bytes
+    start: str | bytes
+    """The least key."""
+    end: str | bytes
+    """The key before which the range ends."""
+    reverse: bool
+    """Begin with the greatest key."""
+    timeout: float | None
+    """Seconds for each page."""
 
 
 class UpdateOptions(ReadOptions, WriteOptions, total=False):

@@ -70,6 +70,17 @@ class Updated(Generic[T]):
 
 
 @dataclass(frozen=True)
+class ScanPage:
+    """One page of a scan. A page may be short or empty although further pages follow."""
+
+    keys: list[bytes]
+    prefixes: list[bytes]
+    """The common prefixes, if the scan has a delimiter."""
+    next: bytes
+    """The cursor of the next page; empty on the last page."""
+
+
+@dataclass(frozen=True)
 class PutItem(Generic[T]):
     """One write of `put_many`; the fields are the arguments of `put`."""
 

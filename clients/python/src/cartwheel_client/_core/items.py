@@ -9,6 +9,7 @@ from ..errors import Refusal
 from ..options import ReadOptions, WriteOptions
 from ..values import Key
 from .clock import WriteClock
+from .terms import PLAIN, Terms
 
 Quorums: TypeAlias = tuple[int | str | bool, ...]
 Attributes: TypeAlias = tuple[str, list[tuple[str, str]]]
@@ -81,10 +82,11 @@ class Write:
         attributes: Attributes | None,
         options: Quorums,
         request_id: str | bytes | None,
+        terms: Terms = PLAIN,
     ) -> None:
         self._clock, self._bucket, self.key, self._value = clock, bucket, key, value
         self._context = as_bytes("a context", context)
-        self._attributes, self._options = attributes, options
+        self._attributes, self._options, self._terms = attributes, options, terms
         self._id = os.urandom(16) if request_id is None else self._derived_id(request_id)
         self._is_stamped = False
         self._issued: tuple[int, bool] | None = None
@@ -112,7 +114,7 @@ class Write:
             self._is_stamped, self._issued = True, None if stamp is None else (stamp, False)
         end = (self._options, self._issued)
         if self._value is None:
-            return (self._bucket, self.key, self._context, self._id, *end)
+            return (self._bucket, self.key, self._context, self._id, *end, self._terms.condition)
         return (
             self._bucket,
             self.key,
@@ -121,6 +123,7 @@ class Write:
             self._id,
             self._attributes,
             *end,
+            *self._terms,
         )
 
     def restamp(self, refusal: Refusal) -> bool:

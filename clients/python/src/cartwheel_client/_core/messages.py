@@ -13,6 +13,7 @@ T = TypeVar("T")
 HELLO = 1
 GET, PUT, DELETE, LIST = 16, 17, 18, 19
 GET_BATCH, PUT_BATCH, DELETE_BATCH = 20, 21, 22
+SCAN = 23
 BUCKET_LIST, RING = 33, 35
 
 WRITES = frozenset({PUT, DELETE, PUT_BATCH, DELETE_BATCH})
@@ -28,6 +29,7 @@ class Page(NamedTuple):
     keys: list[bytes]
     next: bytes
     incomplete: list[int]
+    prefixes: tuple[bytes, ...] = ()
 
 
 def pack(message: object) -> bytes:
@@ -78,6 +80,11 @@ def written(reply: Any) -> bytes:
 def page(reply: Any) -> Page:
     keys = [expect(bytes, key) for key in reply[0]]
     return Page(keys, expect(bytes, reply[1]), expect(list, reply[2]))
+
+
+def scanned(reply: Any) -> Page:
+    keys, prefixes = ([expect(bytes, name) for name in names] for names in reply[:2])
+    return Page(keys, expect(bytes, reply[2]), expect(list, reply[3]), tuple(prefixes))
 
 
 def outcomes(decoder: Callable[[Any], T], count: int, reply: Any) -> list[T | Refusal]:

@@ -11,6 +11,7 @@ from .exchange import Exchange, Request
 from .follower import Follower
 from .items import READ_OPTIONS, WRITE_OPTIONS, Quorums, Read, Write, as_bytes, key_bytes, quorums
 from .steps import Steps
+from .terms import DELETE_OPTIONS, EXPIRING_OPTIONS, PLAIN, PUT_OPTIONS, Operation, Terms, terms
 
 T = TypeVar("T")
 R = TypeVar("R")
@@ -19,6 +20,7 @@ D = TypeVar("D")
 Options = Mapping[str, Any]
 
 _PAGE_KEYS = 1000
+_DECIMAL: Codec[int] = Codec(lambda total: b"%d" % total, int)
 
 
 class Operations(Generic[T]):
@@ -33,12 +35,26 @@ class Operations(Generic[T]):
         return self.read(key_bytes(key), context, levels, self.deadline(options))
 
     def put(self, item: PutItem[T], options: Options) -> Steps[Written]:
-        return self.write(item, quorums(options, WRITE_OPTIONS), self.deadline(options))
+        write = self._put(item, quorums(options, PUT_OPTIONS), terms(options))
+        return self._send(messages.PUT, write, self.deadline(options))
+
+    def change_set(self, key: Key, element: T, update: str, options: Options) -> Steps[Written]:
+        return self._apply(key, self._encoded(element), update, options)
+
+    def increment(self, key: Key, delta: int, options: Options) -> Steps[Written]:
+        if type(delta) is not int or not -(2**63) <= delta < 2**63:
+            raise ValueError(f"an increment is a signed 64-bit integer, not {delta!r}")
+        return self._apply(key, b"", {"Increment": delta}, options)
+
+    def total(self, key: Key, options: Options) -> Steps[int]:
+        numbers = Operations(self._exchange, self._follower, self._name, _DECIMAL)
+        return (yield from numbers.get(key, b"", options)).value() or 0
 
     def delete(
         self, key: Key, context: bytes, request_id: str | bytes | None, options: Options
     ) -> Steps[Written]:
-        write = self._delete(key, context, quorums(options, WRITE_OPTIONS), request_id)
+        levels = quorums(options, DELETE_OPTIONS)
+        write = self._delete(key, context, levels, request_id, terms(options))
         return self._send(messages.DELETE, write, self.deadline(options))
 
     def read(
@@ -59,8 +75,8 @@ class Operations(Generic[T]):
         return self._batch(messages.GET_BATCH, reads, messages.got, self._object, options)
 
     def put_many(self, items: Iterable[PutItem[T]], options: Options) -> Steps[list[Written]]:
-        levels = quorums(options, WRITE_OPTIONS)
-        writes = [self._put(item, levels) for item in items]
+        levels, expiry = quorums(options, EXPIRING_OPTIONS), terms(options)
+        writes = [self._put(item, levels, expiry) for item in items]
         return self._batch(messages.PUT_BATCH, writes, messages.written, Written, options)
 
     def delete_many(
@@ -71,8 +87,18 @@ class Operations(Generic[T]):
         return self._batch(messages.DELETE_BATCH, writes, messages.written, Written, options)
 
     def page(self, cursor: bytes, timeout: float | None) -> Steps[messages.Page]:
-        body = messages.pack((self._name, cursor, _PAGE_KEYS))
-        request = Request(messages.LIST, lambda: body, messages.page)
+        return self.listing(messages.LIST, (cursor, _PAGE_KEYS), messages.page, timeout)
+
+    def listing(
+        self,
+        kind: int,
+        fields: Sequence[object],
+        decode: Callable[[Any], messages.Page],
+        timeout: float | None,
+    ) -> Steps[messages.Page]:
+        """Requests one page of a list or a scan; `fields` follow the name of the bucket."""
+        body = messages.pack((self._name, *fields))
+        request = Request(kind, lambda: body, decode)
         page = yield from self._ask(request, None, self._exchange.deadline(timeout))
         if page.incomplete:
             error = IncompleteListing(
@@ -82,21 +108,37 @@ class Operations(Generic[T]):
             raise error
         return page
 
-    def _put(self, item: PutItem[T], levels: Quorums) -> Write:
-        value = as_bytes("an encoded value (see `codec`)", self._codec.encode(item.value))
+    def _encoded(self, value: T) -> bytes:
+        return as_bytes("an encoded value (see `codec`)", self._codec.encode(value))
+
+    def _apply(self, key: Key, value: bytes, update: Operation, options: Options) -> Steps[Written]:
+        levels = quorums(options, WRITE_OPTIONS if update == "Remove" else EXPIRING_OPTIONS)
+        clock, own = self._exchange.clock, terms(options, update)
+        write = Write(clock, self._name, key_bytes(key), value, b"", None, levels, None, own)
+        return self._send(messages.PUT, write, self.deadline(options))
+
+    def _put(self, item: PutItem[T], levels: Quorums, own: Terms = PLAIN) -> Write:
+        value = self._encoded(item.value)
         content_type = self._codec.content_type if item.content_type is None else item.content_type
         metadata = list((item.metadata or {}).items())
         attributes = (content_type, metadata) if content_type or metadata else None
         key, clock = key_bytes(item.key), self._exchange.clock
         return Write(
-            clock, self._name, key, value, item.context, attributes, levels, item.request_id
+            clock, self._name, key, value, item.context, attributes, levels, item.request_id, own
         )
 
     def _delete(
-        self, key: Key, context: bytes, levels: Quorums, request_id: str | bytes | None
+        self,
+        key: Key,
+        context: bytes,
+        levels: Quorums,
+        request_id: str | bytes | None,
+        own: Terms = PLAIN,
     ) -> Write:
         clock = self._exchange.clock
-        return Write(clock, self._name, key_bytes(key), None, context, None, levels, request_id)
+        return Write(
+            clock, self._name, key_bytes(key), None, context, None, levels, request_id, own
+        )
 
     def _send(self, kind: int, write: Write, deadline: float) -> Steps[Written]:
         request = Request(kind, lambda: messages.pack(write.fields()), messages.written)

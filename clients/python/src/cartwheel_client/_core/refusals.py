@@ -7,15 +7,20 @@ from .steps import Failure
 
 _BY_NAME: dict[str, type[Error]] = {
     "BadContext": errors.BadContext,
+    "ConditionFailed": errors.ConditionFailed,
     "ContextRequired": errors.ContextRequired,
+    "CounterOverflow": errors.CounterOverflow,
     "Forbidden": errors.Forbidden,
+    "NotOrdered": errors.NotOrdered,
     "Overloaded": errors.Overloaded,
     "RecordTooLarge": errors.RecordTooLarge,
+    "SetFull": errors.SetFull,
     "TimedOut": errors.TimedOut,
     "TlsRequired": errors.TlsRequired,
     "TooManySiblings": errors.TooManySiblings,
     "Unauthenticated": errors.Unauthenticated,
     "UnknownBucket": errors.UnknownBucket,
+    "WrongType": errors.WrongType,
 }
 
 _BY_KIND: dict[str, type[Error]] = {
@@ -41,7 +46,7 @@ def leaves_outcome_open(refusal: Refusal) -> bool:
 
 def is_worth_a_retry(refusal: Refusal) -> bool:
     if refusal.kind == "OutcomeUnknown":
-        return refusal.name not in ("Outranked", "CallLost", "LayoutUndecided")
+        return refusal.name not in ("Outranked", "CallLost", "LayoutUndecided", "IncrementInDoubt")
     return refusal.kind in ("Retry", "RetryElsewhere")
 
 

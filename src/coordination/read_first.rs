@@ -1,4 +1,5 @@
-//! A blind put in a bucket with `conflict = "refuse"`: the coordinator reads the key, then writes it.
+//! Writes that read their key first: conditional writes, removes from a set, and blind puts in a bucket with
+//! `conflict = "refuse"`. For a blind put:
 //!
 //! ```text
 //!   read of r owners ─┬► a live value ─► the write, with `key_exists`: the local replica refuses it
@@ -15,7 +16,7 @@ use super::step::Common;
 use crate::replica::ClientWrite;
 use crate::version::Record;
 
-/// The write of a blind put, which starts as soon as the preceding read of the key has ended.
+/// The write of a request that reads first, which starts as soon as the preceding read of the key has ended.
 #[derive(Debug)]
 pub(super) struct NextWrite<C> {
     pub(super) common: Common<C>,
@@ -30,7 +31,10 @@ impl<C> Common<C> {
         };
         let request = write.request;
         let retried = found.written_by(request).is_some() || found.dedup_ids().contains(request);
-        write.key_exists = found.siblings() > 0 && !retried;
+        write.key_exists = found.visible(self.time).next().is_some() && !retried;
+        if let Some(terms) = &mut write.terms {
+            terms.found = found.clone();
+        }
         let value_len = write.value.as_ref().map_or(0, |(value, _)| value.len());
         let (target, times) = (self.target.clone(), (self.started, self.deadline));
         let common = Self {

@@ -1,0 +1,72 @@
+//! Estimates of the sizes of buckets, from samples of this node's records.
+
+use std::collections::BTreeMap;
+
+use cartwheel::listing::{SizeSample, runs_of};
+use cartwheel::store::Range;
+
+use super::list::ListAdmin;
+
+/// The reads of all samples together, and the bounds for one bucket: a sample must be quick, also with many buckets.
+const READS_MAX: usize = 2048;
+const READS_PER_BUCKET: std::ops::RangeInclusive<usize> = 2..=64;
+const READ_BYTES_MAX: usize = 64 * 1024;
+
+impl ListAdmin {
+    pub(super) async fn sizes(self) -> Result<Vec<BucketSize>, RequestError> {
+        let (ring, mut leaves) = (self.ring.current(), BTreeMap::new());
+        for slice in ring
+            .slices()
+            .filter(|slice| ring.placement(*slice).readers().contains(&self.node))
+        {
+            leaves.insert(slice, self.shards.read_buckets(slice).await);
+        }
+        let reads = (READS_MAX / ring.buckets().count().max(1))
+            .clamp(*READS_PER_BUCKET.start(), *READS_PER_BUCKET.end());
+        let mut sizes = Vec::new();
+        for bucket in ring.buckets() {
+            sizes.push(self.size_of(&ring, bucket, &leaves, reads).await?);
+        }
+        Ok(sizes)
+    }
+
+    async fn size_of(
+        &self,
+        ring: &Ring,
+        bucket: &Bucket,
+        leaves: &BTreeMap<SliceId, Vec<u32>>,
+        reads: usize,
+    ) -> Result<BucketSize, RequestError> {
+        let (bits, mut sample) = (ring.layout().partition_bits(), SizeSample::default());
+        let slices = || leaves.iter().filter(|(slice, _)| slice.n == bucket.n);
+        let runs = slices().flat_map(|(slice, buckets)| runs_of(bucket.id, *slice, buckets, bits));
+        for (from, until, count) in runs.take(reads) {
+            let range = Range {
+                family: Family::Objects,
+                from: from.clone(),
+                until,
+                entries_max: usize::MAX,
+                bytes_max: READ_BYTES_MAX,
+                is_reversed: false,
+            };
+            sample.add(
+                bucket.id,
+                (&from, count),
+                &self.reader.read(range).await?,
+                bits,
+                self.cluster_clock.now(),
+            );
+        }
+        let marked = slices()
+            .flat_map(|(_, buckets)| buckets)
+            .filter(|own| **own & bucket.id.bit() != 0)
+            .count();
+        let (keys, bytes) =
+            sample.scaled_to((marked << bits) as f64 / slices().count().max(1) as f64);
+        Ok(BucketSize {
+            name: bucket.name.clone(),
+            keys,
+            bytes,
+        })
+    }
+}

@@ -1,0 +1,83 @@
+//! The part of the job `gc` that deletes expired versions, which an index by time finds (REPLICATION.md, section 13).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cartwheel::replica::Action;
+use cartwheel::store::{Range, index};
+
+use super::context::NodeContext;
+
+const PASS_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Most passes begin where the last one ended, since a read of removed entries is slow until their compaction. Once in so
+/// many passes, a pass begins at the start: a record may arrive after it has expired.
+const PASSES_PER_FULL_ONE: u32 = 30;
+
+/// A step deletes this many times as many records as the throttle allows deliveries: it needs no other node.
+const RECORDS_PER_DELIVERY: usize = 4;
+
+pub async fn expire(node: Arc<NodeContext>, clock: ClusterClock) {
+    let mut from = Bytes::new();
+    for pass in (0..PASSES_PER_FULL_ONE).cycle() {
+        tokio::time::sleep(PASS_INTERVAL).await;
+        if pass == 0 {
+            from = index::expiry_entry(WallTime(0), &[]);
+        }
+        if let Some(now) = clock.certain()
+            && let Err(error) = node.expire_until(&mut from, now).await
+        {
+            tracing::warn!(%error, "could not read the index of expiries");
+        }
+    }
+}
+
+impl NodeContext {
+    async fn expire_until(&self, from: &mut Bytes, now: WallTime) -> Result<(), RequestError> {
+        let until = index::expiry_entry(now, &[]);
+        let range = |from: &Bytes, entries_max| Range {
+            family: Family::Index,
+            from: from.clone(),
+            until: until.clone(),
+            entries_max,
+            bytes_max: RANGE_BYTES_MAX,
+            is_reversed: false,
+        };
+        // Most passes find nothing, and need no permit.
+        while !self.reader.read(range(from, 1)).await?.entries.is_empty() {
+            let Ok(permit) = self.scheduler.admit(JobKind::Gc).await else {
+                return Ok(());
+            };
+            let entries = self
+                .reader
+                .read(range(
+                    from,
+                    RECORDS_PER_DELIVERY * usize::from(permit.grant.size),
+                ))
+                .await?
+                .entries;
+            entries
+                .last()
+                .into_iter()
+                .for_each(|(last, _)| *from = successor(last));
+            let due = entries
+                .iter()
+                .filter_map(|(entry, _)| index::parse_expiry_entry(entry));
+            let actions = due.filter_map(|(due, key)| {
+                Some((self.local_target(key)?, Action::Expire { due, now }))
+            });
+            let delivered = self.execute(actions.collect()).await;
+            permit.finish(StepReport {
+                outcome: Delivered {
+                    tried: delivered,
+                    delivered,
+                },
+                bytes: entries.iter().map(|(entry, _)| entry.len() as u64).sum(),
+                delay_factor: 1,
+                ..StepReport::default()
+            });
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,56 @@
+//! `cartwheel counter add BUCKET KEY [NUMBER]`.
+
+use std::ffi::OsString;
+
+use clap::{Args, Subcommand};
+
+use crate::arguments::Target;
+use crate::failure::Failure;
+use crate::request_options::{Expiry, UpdateOptions};
+use crate::{connection, tokens};
+
+/// Add a number to a counter
+///
+/// The bucket must have been created with --type counter. `get` prints the total, and `delete` resets it.
+#[derive(Debug, Args)]
+pub struct Counter {
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// Add a number; with --ttl the whole counter expires that long after its first increment
+    ///
+    /// An increment that may have been applied is not retried: the command fails, and says so.
+    Add(Add),
+}
+
+#[derive(Debug, Args)]
+struct Add {
+    /// Bucket name
+    bucket: String,
+    /// Key, any bytes
+    key: OsString,
+    /// Number to add; a negative number subtracts
+    #[arg(default_value_t = 1, allow_negative_numbers = true)]
+    number: i64,
+    #[command(flatten)]
+    expiry: Expiry,
+    #[command(flatten)]
+    options: UpdateOptions,
+}
+
+impl Counter {
+    pub fn run(self, target: &Target) -> Result<(), Failure> {
+        let Action::Add(add) = self.action;
+        connection::block_on(async {
+            let bucket = target.connect().await?.bucket(&add.bucket);
+            let request = bucket
+                .counter(tokens::word(add.key.clone()))
+                .add(add.number);
+            let request = add.options.increment(add.expiry.increment(request));
+            request.send().await.map(drop).map_err(Failure::Write)
+        })
+    }
+}

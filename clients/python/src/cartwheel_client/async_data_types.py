@@ -1,0 +1,108 @@
+"""Sets, counters and scans of the asyncio client."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
+
+from ._core import scan
+from ._core.operations import Operations
+from ._io.asynchronous import Transport
+from .options import ExpiringOptions, ReadOptions, ScanOptions, WriteOptions
+from .values import Key, Object, ScanPage
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+T = TypeVar("T")
+
+
+class AsyncSet(Generic[T]):
+    """An observed-remove set: an add wins over a concurrent remove.
+
+    Two elements are the same if the codec encodes them to the same bytes.
+    """
+
+    def __init__(self, transport: Transport, operations: Operations[T], key: Key) -> None:
+        self._run, self._operations, self._key = transport.run, operations, key
+
+    async def add(self, element: T, **options: Unpack[ExpiringOptions]) -> None:
+        """Adds an element. A `ttl` applies to this element alone."""
+        await self._run(self._operations.change_set(self._key, element, "Add", options))
+
+    async def remove(self, element: T, **options: Unpack[WriteOptions]) -> None:
+        """Removes an element. Removing an element that the set lacks succeeds."""
+        await self._run(self._operations.change_set(self._key, element, "Remove", options))
+
+    async def elements(self, **options: Unpack[ReadOptions]) -> list[T]:
+        """The elements, in the order of their bytes."""
+        return (await self._run(self._operations.get(self._key, b"", options))).values
+
+
+class AsyncCounter:
+    """A signed 64-bit counter, whose concurrent increments all count."""
+
+    def __init__(self, transport: Transport, operations: Operations[Any], key: Key) -> None:
+        self._run, self._operations, self._key = transport.run, operations, key
+
+    async def add(self, delta: int = 1, **options: Unpack[ExpiringOptions]) -> None:
+        """Adds a number at most once. After `OutcomeUnknown`, another call may count twice.
+
+        With a `ttl`, the whole counter expires that long after its first increment.
+        """
+        await self._run(self._operations.increment(self._key, delta, options))
+
+    async def get(self, **options: Unpack[ReadOptions]) -> int:
+        """The total; zero if the key does not exist."""
+        return await self._run(self._operations.total(self._key, options))
+
+
+class AsyncDataTypes(Generic[T]):
+    """The methods of a bucket that depend on its type or its order."""
+
+    def __init__(self, transport: Transport, operations: Operations[T]) -> None:
+        self._transport, self._run, self._operations = transport, transport.run, operations
+
+    def set(self, key: Key) -> AsyncSet[T]:
+        """The set under a key, in a bucket of sets. This sends no request."""
+        return AsyncSet(self._transport, self._operations, key)
+
+    def counter(self, key: Key) -> AsyncCounter:
+        """The counter under a key, in a bucket of counters. This sends no request."""
+        return AsyncCounter(self._transport, self._operations, key)
+
+    async def scan_page(
+        self,
+        *,
+        delimiter: Key = b"",
+        cursor: bytes = b"",
+        limit: int = scan.KEYS_MAX,
+        **options: Unpack[ScanOptions],
+    ) -> ScanPage:
+        """Reads one page of an ordered bucket. Raises `IncompleteListing` rather than skip keys.
+
+        Keys that contain `delimiter` after the prefix are listed once, as their common prefix.
+        """
+        return await self._run(scan.page(self._operations, options, cursor, limit, delimiter))
+
+    async def scan(self, **options: Unpack[ScanOptions]) -> AsyncIterator[bytes]:
+        """Yields keys of an ordered bucket in byte order."""
+        async for page in self._pages(scan.KEYS_MAX, options):
+            for key in page.keys:
+                yield key
+
+    async def scan_entries(
+        self, **options: Unpack[ScanOptions]
+    ) -> AsyncIterator[tuple[bytes, Object[T]]]:
+        """Like `scan`, with the values of each key. A key that has just vanished is left out."""
+        async for page in self._pages(scan.ENTRIES_MAX, options):
+            for entry in await self._run(scan.entries(self._operations, page.keys, options)):
+                yield entry
+
+    async def _pages(self, limit: int, options: ScanOptions) -> AsyncIterator[ScanPage]:
+        cursor = b""
+        while True:
+            page = await self.scan_page(cursor=cursor, limit=limit, **options)
+            yield page
+            if not (cursor := page.next):
+                return

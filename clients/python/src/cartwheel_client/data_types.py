@@ -1,0 +1,104 @@
+"""Sets, counters and scans of the blocking client."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
+
+from ._core import scan
+from ._core.operations import Operations
+from ._io.blocking import Transport
+from .options import ExpiringOptions, ReadOptions, ScanOptions, WriteOptions
+from .values import Key, Object, ScanPage
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+T = TypeVar("T")
+
+
+class Set(Generic[T]):
+    """An observed-remove set: an add wins over a concurrent remove.
+
+    Two elements are the same if the codec encodes them to the same bytes.
+    """
+
+    def __init__(self, transport: Transport, operations: Operations[T], key: Key) -> None:
+        self._run, self._operations, self._key = transport.run, operations, key
+
+    def add(self, element: T, **options: Unpack[ExpiringOptions]) -> None:
+        """Adds an element. A `ttl` applies to this element alone."""
+        self._run(self._operations.change_set(self._key, element, "Add", options))
+
+    def remove(self, element: T, **options: Unpack[WriteOptions]) -> None:
+        """Removes an element. Removing an element that the set lacks succeeds."""
+        self._run(self._operations.change_set(self._key, element, "Remove", options))
+
+    def elements(self, **options: Unpack[ReadOptions]) -> list[T]:
+        """The elements, in the order of their bytes."""
+        return (self._run(self._operations.get(self._key, b"", options))).values
+
+
+class Counter:
+    """A signed 64-bit counter, whose concurrent increments all count."""
+
+    def __init__(self, transport: Transport, operations: Operations[Any], key: Key) -> None:
+        self._run, self._operations, self._key = transport.run, operations, key
+
+    def add(self, delta: int = 1, **options: Unpack[ExpiringOptions]) -> None:
+        """Adds a number at most once. After `OutcomeUnknown`, another call may count twice.
+
+        With a `ttl`, the whole counter expires that long after its first increment.
+        """
+        self._run(self._operations.increment(self._key, delta, options))
+
+    def get(self, **options: Unpack[ReadOptions]) -> int:
+        """The total; zero if the key does not exist."""
+        return self._run(self._operations.total(self._key, options))
+
+
+class DataTypes(Generic[T]):
+    """The methods of a bucket that depend on its type or its order."""
+
+    def __init__(self, transport: Transport, operations: Operations[T]) -> None:
+        self._transport, self._run, self._operations = transport, transport.run, operations
+
+    def set(self, key: Key) -> Set[T]:
+        """The set under a key, in a bucket of sets. This sends no request."""
+        return Set(self._transport, self._operations, key)
+
+    def counter(self, key: Key) -> Counter:
+        """The counter under a key, in a bucket of counters. This sends no request."""
+        return Counter(self._transport, self._operations, key)
+
+    def scan_page(
+        self,
+        *,
+        delimiter: Key = b"",
+        cursor: bytes = b"",
+        limit: int = scan.KEYS_MAX,
+        **options: Unpack[ScanOptions],
+    ) -> ScanPage:
+        """Reads one page of an ordered bucket. Raises `IncompleteListing` rather than skip keys.
+
+        Keys that contain `delimiter` after the prefix are listed once, as their common prefix.
+        """
+        return self._run(scan.page(self._operations, options, cursor, limit, delimiter))
+
+    def scan(self, **options: Unpack[ScanOptions]) -> Iterator[bytes]:
+        """Yields keys of an ordered bucket in byte order."""
+        for page in self._pages(scan.KEYS_MAX, options):
+            yield from page.keys
+
+    def scan_entries(self, **options: Unpack[ScanOptions]) -> Iterator[tuple[bytes, Object[T]]]:
+        """Like `scan`, with the values of each key. A key that has just vanished is left out."""
+        for page in self._pages(scan.ENTRIES_MAX, options):
+            yield from self._run(scan.entries(self._operations, page.keys, options))
+
+    def _pages(self, limit: int, options: ScanOptions) -> Iterator[ScanPage]:
+        cursor = b""
+        while True:
+            page = self.scan_page(cursor=cursor, limit=limit, **options)
+            yield page
+            if not (cursor := page.next):
+                return

@@ -1,0 +1,204 @@
+//! Listings of the key-value API.
+
+use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
+use bytes::Bytes;
+use cartwheel::limits::LIST_LIMIT_MAX;
+use cartwheel::message::Message;
+use cartwheel::message::client::{Get, List, QuorumOptions, Scan, Scanned};
+use futures::future::try_join_all;
+use hyper::{Method, StatusCode};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::keys::fetch;
+use super::options::{Encoding, decoded};
+use super::values::{JsonKey, Values};
+use crate::body::Response;
+use crate::call::Call;
+use crate::problem::Problem;
+use crate::route::{Action, Route};
+
+/// The most keys of a page with values, unless the request sets a limit.
+const ENTRIES_DEFAULT: u32 = 100;
+
+/// The most gets of one page in flight.
+const GETS_AT_ONCE: usize = 16;
+
+/// The most bytes of values in one page, which is held in memory as a whole.
+const VALUES_LEN_MAX: usize = 32 * 1024 * 1024;
+
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+struct ListQuery {
+    /// The field `next` of the previous page of the same listing.
+    cursor: String,
+    /// The most keys and common prefixes of the page: by default 1000, and 100 with `values`.
+    limit: Option<u32>,
+    /// List only the keys with this prefix. Prefix, start, end, reverse and delimiter need an ordered bucket.
+    prefix: String,
+    /// The least key of the range.
+    start: String,
+    /// The key before which the range ends.
+    end: String,
+    /// Begin with the greatest key.
+    reverse: bool,
+    /// List the keys that contain this text after the prefix once, as their common prefix.
+    delimiter: String,
+    /// Read the values of the keys too, at most 32 MiB for a page.
+    values: bool,
+    /// The encoding of prefix, start, end and delimiter, for bytes that are not UTF-8.
+    encoding: Option<Encoding>,
+}
+
+/// Keys in byte order if the bucket is ordered, else in the order of their hashes. A page may be empty although further
+/// pages follow.
+#[derive(Serialize, JsonSchema)]
+struct Page {
+    keys: Vec<JsonKey>,
+    /// The values of each key, in the order of the keys, if they were requested.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    values: Option<Vec<Values>>,
+    /// The common prefixes, if the request has a delimiter.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    prefixes: Option<Vec<JsonKey>>,
+    /// The cursor of the next page; null on the last page.
+    next: Option<String>,
+    /// The partitions for which too few owners replied: their keys may be missing.
+    incomplete: Vec<u16>,
+}
+
+pub fn routes() -> Vec<Route> {
+    let action = Action::Guarded(List::KIND, |call| Box::pin(list(call)));
+    let route = Route::new(
+        Method::GET,
+        "/v1/buckets/{bucket}/keys",
+        "List keys",
+        action,
+    );
+    vec![route.query::<ListQuery>().replies::<Page>()]
+}
+
+impl ListQuery {
+    fn has_range(&self) -> bool {
+        let texts = [&self.prefix, &self.start, &self.end, &self.delimiter];
+        self.reverse || texts.iter().any(|text| !text.is_empty())
+    }
+
+    fn scan(&self, bucket: &str) -> Result<Scan, Problem> {
+        let bytes = |text: &str, name: &str| match self.encoding {
+            Some(Encoding::Base64url) => decoded(&BASE64_URL_SAFE_NO_PAD, text.as_bytes(), name),
+            None => Ok(Bytes::copy_from_slice(text.as_bytes())),
+        };
+        let limit = if self.values {
+            ENTRIES_DEFAULT
+        } else {
+            LIST_LIMIT_MAX
+        };
+        Ok(Scan {
+            bucket: bucket.to_owned(),
+            prefix: bytes(&self.prefix, "the prefix")?,
+            start: bytes(&self.start, "the start")?,
+            end: bytes(&self.end, "the end")?,
+            reverse: self.reverse,
+            delimiter: bytes(&self.delimiter, "the delimiter")?,
+            cursor: decoded(
+                &BASE64_URL_SAFE_NO_PAD,
+                self.cursor.as_bytes(),
+                "the cursor",
+            )?,
+            limit: self.limit.unwrap_or(limit),
+        })
+    }
+}
+
+async fn list(call: Call<'_>) -> Result<Response, Problem> {
+    let query: ListQuery = call.query()?;
+    let Scanned {
+        keys,
+        prefixes,
+        next,
+        incomplete,
+    } = page(&call, &query).await?;
+    let (keys, values) = if query.values {
+        let (keys, values) = with_values(&call, &keys).await?;
+        (keys, Some(values))
+    } else {
+        (keys, None)
+    };
+    call.ok(&Page {
+        keys: as_json(&keys),
+        values,
+        prefixes: (!query.delimiter.is_empty()).then(|| as_json(&prefixes)),
+        next: (!next.is_empty()).then(|| BASE64_URL_SAFE_NO_PAD.encode(&next)),
+        incomplete,
+    })
+}
+
+fn as_json(keys: &[Bytes]) -> Vec<JsonKey> {
+    keys.iter().map(|key| JsonKey::new(key)).collect()
+}
+
+async fn page(call: &Call<'_>, query: &ListQuery) -> Result<Scanned, Problem> {
+    let scan = query.scan(&call.bucket)?;
+    let bucket = call.gateway.bucket(&call.bucket);
+    if query.has_range() || bucket.is_some_and(|bucket| bucket.ordered) {
+        return Ok(call.ask(&scan).await?);
+    }
+    let Scan {
+        bucket,
+        cursor,
+        limit,
+        ..
+    } = scan;
+    let listed = call
+        .ask(&List {
+            bucket,
+            cursor,
+            limit,
+        })
+        .await?;
+    Ok(Scanned {
+        keys: listed.keys,
+        prefixes: Vec::new(),
+        next: listed.next,
+        incomplete: listed.incomplete,
+    })
+}
+
+/// Reads the keys, and leaves out the keys that no longer have a value.
+async fn with_values(
+    call: &Call<'_>,
+    keys: &[Bytes],
+) -> Result<(Vec<Bytes>, Vec<Values>), Problem> {
+    let (mut found, mut values, mut len) = (Vec::new(), Vec::new(), 0);
+    for keys in keys.chunks(GETS_AT_ONCE) {
+        let gets = keys.iter().map(|key| Get {
+            bucket: call.bucket.clone(),
+            key: key.clone(),
+            context: Bytes::new(),
+            options: QuorumOptions::default(),
+        });
+        let replies = try_join_all(gets.map(|get| fetch(call, get, 0))).await?;
+        for (key, (got, has_more)) in keys.iter().zip(replies) {
+            len += got
+                .values
+                .iter()
+                .map(|sibling| sibling.value.len())
+                .sum::<usize>();
+            if has_more || len > VALUES_LEN_MAX {
+                return Err(too_large());
+            }
+            if !got.values.is_empty() {
+                found.push(key.clone());
+                values.push(Values::new(got.values, &got.context, None));
+            }
+        }
+    }
+    Ok((found, values))
+}
+
+fn too_large() -> Problem {
+    let detail =
+        format!("the values of the page are over {VALUES_LEN_MAX} bytes: set a lower limit");
+    Problem::new(StatusCode::BAD_REQUEST, "PageTooLarge", detail)
+}

@@ -1,0 +1,106 @@
+//! Operations on sets and counters.
+
+use bytes::Bytes;
+use cartwheel::coordination::KeyRequest;
+use cartwheel::message::Message;
+use cartwheel::message::client::{Put, Update};
+use cartwheel_wire::version::{RequestId, write_id};
+use hyper::Method;
+use hyper::header::RETRY_AFTER;
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+use super::conditions::{IF_MATCH, IF_NONE_MATCH};
+use super::keys::KEY_PATH;
+use super::options::KeyQuery;
+use super::values::JsonKey;
+use super::writes::{IDEMPOTENCY_KEY, check_headers, given_id, issue, write};
+use crate::body::Response;
+use crate::call::Call;
+use crate::problem::Problem;
+use crate::route::{Action, Content, Route};
+
+/// One operation on a set or a counter.
+#[derive(Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+enum Operation {
+    /// Adds an element to a set.
+    Add(JsonKey),
+    /// Removes an element from a set.
+    Remove(JsonKey),
+    /// Adds a number to a counter. After an error of the kind `OutcomeUnknown`, a retry may count twice.
+    Increment(i64),
+}
+
+impl Operation {
+    fn update_and_value(self) -> Result<(Update, Bytes), Problem> {
+        Ok(match self {
+            Self::Add(element) => (Update::Add, element.into_bytes()?),
+            Self::Remove(element) => (Update::Remove, element.into_bytes()?),
+            Self::Increment(delta) => (Update::Increment(delta), Bytes::new()),
+        })
+    }
+}
+
+pub fn routes() -> Vec<Route> {
+    let action = Action::Guarded(Put::KIND, |call| Box::pin(post(call)));
+    let route = Route::new(Method::POST, KEY_PATH, "Change a set or a counter", action)
+        .query::<KeyQuery>()
+        .header(IDEMPOTENCY_KEY, "A unique text: requests with the same text, key and operation are one write. An increment has none.")
+        .body(Content::json::<Operation>())
+        .responds(204, "Acknowledged.", None);
+    vec![route]
+}
+
+async fn post(mut call: Call<'_>) -> Result<Response, Problem> {
+    check_headers(&call)?;
+    if call
+        .header(IF_MATCH)?
+        .or(call.header(IF_NONE_MATCH)?)
+        .is_some()
+    {
+        return Err(Problem::bad_request(
+            "an operation on a set or a counter has no condition",
+        ));
+    }
+    let query: KeyQuery = call.query()?;
+    let (update, value) = call.json::<Operation>().await?.update_and_value()?;
+    let (given, is_increment) = (given_id(&call)?, matches!(update, Update::Increment(_)));
+    if is_increment && given.is_some() {
+        return Err(Problem::bad_request(
+            "an increment has no Idempotency-Key: a repeated increment counts twice",
+        ));
+    }
+    let mut put = Put {
+        bucket: call.bucket.clone(),
+        key: query.key(&call)?,
+        value,
+        context: Bytes::new(),
+        request: RequestId(rand::random()),
+        attributes: None,
+        options: query.options().for_write(),
+        issued: Some(issue(&call)),
+        ttl_ms: query.ttl_ms()?,
+        condition: None,
+        update: Some(update),
+    };
+    put.request = given.map_or(put.request, |given| write_id::of_put(given, &put));
+    match write(
+        &call,
+        KeyRequest::Put(put),
+        given.is_some(),
+        query.timeout_ms,
+    )
+    .await
+    {
+        Err(problem) if is_increment && problem.is_in_doubt() => Ok(without_retry(problem)),
+        outcome => outcome,
+    }
+}
+
+/// Some HTTP clients resend any request whose response has `Retry-After`.
+fn without_retry(problem: Problem) -> Response {
+    let mut response = problem.into_response();
+    response.headers_mut().remove(RETRY_AFTER);
+    response
+}

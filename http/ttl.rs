@@ -1,0 +1,70 @@
+//! A time to live as text, for the HTTP API and the command line.
+
+use std::fmt;
+use std::str::FromStr;
+use std::time::Duration;
+
+const NEVER: &str = "never";
+
+/// A time to live in milliseconds; zero is no expiry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Ttl(pub u64);
+
+/// A text that is not a time to live.
+#[derive(Debug, thiserror::Error)]
+#[error("a time to live is `never`, or at least 1ms with its unit, such as 90s, 30m, 12h or 7d")]
+pub struct BadTtl;
+
+impl Ttl {
+    /// The time to live; `None` for no expiry.
+    pub fn duration(self) -> Option<Duration> {
+        (self.0 > 0).then(|| Duration::from_millis(self.0))
+    }
+}
+
+impl FromStr for Ttl {
+    type Err = BadTtl;
+
+    fn from_str(text: &str) -> Result<Self, BadTtl> {
+        if text == NEVER {
+            return Ok(Self(0));
+        }
+        let duration = humantime::parse_duration(text).map_err(|_| BadTtl)?;
+        // Zero is refused: it could mean "at once" as well as "never".
+        let millis = u64::try_from(duration.as_millis()).ok();
+        millis.filter(|millis| *millis > 0).map(Self).ok_or(BadTtl)
+    }
+}
+
+impl fmt::Display for Ttl {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.duration() {
+            Some(duration) => out.write_str(
+                &humantime::format_duration(duration)
+                    .to_string()
+                    .replace(' ', ""),
+            ),
+            None => out.write_str(NEVER),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_time_to_live_is_printed_as_it_is_parsed() {
+        for (text, millis) in [("never", 0), ("250ms", 250), ("1h30m", 5_400_000)] {
+            assert_eq!(text.parse::<Ttl>().ok(), Some(Ttl(millis)));
+            assert_eq!(Ttl(millis).to_string(), text);
+        }
+    }
+
+    #[test]
+    fn a_time_to_live_without_a_unit_or_under_a_millisecond_is_refused() {
+        for text in ["", "30", "0", "0s", "10us", "-1s"] {
+            assert!(text.parse::<Ttl>().is_err(), "{text}");
+        }
+    }
+}

@@ -1,0 +1,64 @@
+//! The terms of a write, checked against its bucket.
+
+use super::request::{ClientRequest, KeyRequest};
+use crate::bucket::{Bucket, ValueType};
+use crate::message::client::{Condition, RequestError, Update};
+use crate::replica::Terms;
+use crate::time::WallTime;
+
+/// The terms of a write at the cluster time `now`; `None` for a plain write that never expires.
+pub(super) fn terms_of<C>(
+    request: &ClientRequest<C>,
+    bucket: &Bucket,
+    now: WallTime,
+) -> Result<Option<Box<Terms>>, RequestError> {
+    let (ttl_ms, update, context) = match &request.key_request {
+        KeyRequest::Put(put) => (
+            put.ttl_ms.unwrap_or(bucket.ttl_ms),
+            put.update,
+            &put.context,
+        ),
+        KeyRequest::Delete(delete) => (0, None, &delete.context),
+        KeyRequest::Get(_) => return Ok(None),
+    };
+    let condition = request.key_request.condition();
+    let is_put = matches!(request.key_request, KeyRequest::Put(_));
+    let operation = match (bucket.value_type, update, condition) {
+        (ValueType::Bytes, None, Some(Condition::Absent)) if !is_put => Some("delete if absent"),
+        (ValueType::Bytes, None, _)
+        | (ValueType::Set, Some(Update::Add | Update::Remove), None)
+        | (ValueType::Counter, Some(Update::Increment(_)), None) => None,
+        (_, None, None) => is_put.then_some("put"),
+        (_, _, Some(_)) => Some("with a condition"),
+        (_, Some(Update::Add), _) => Some("add"),
+        (_, Some(Update::Remove), _) => Some("remove"),
+        (_, Some(Update::Increment(_)), _) => Some("increment"),
+    };
+    if let Some(operation) = operation {
+        return Err(RequestError::WrongType {
+            value_type: bucket.value_type,
+            operation: operation.to_owned(),
+        });
+    }
+    if condition == Some(Condition::Unchanged) && context.is_empty() {
+        return Err(RequestError::ContextRequired);
+    }
+    if request.repeated && matches!(update, Some(Update::Increment(_))) {
+        return Err(RequestError::IncrementInDoubt);
+    }
+    let expires_ms = if ttl_ms == 0 {
+        0
+    } else {
+        now.0.saturating_add(ttl_ms)
+    };
+    let is_plain = expires_ms == 0 && condition.is_none() && update.is_none();
+    Ok((!is_plain).then(|| {
+        Box::new(Terms {
+            now,
+            expires_ms,
+            condition,
+            update,
+            ..Terms::default()
+        })
+    }))
+}

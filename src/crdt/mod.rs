@@ -1,0 +1,7 @@
+//! Sets and counters, whose concurrent writes merge by themselves (REPLICATION.md, section 16).
+//!
+//! Both are ordinary records with siblings: replication, hints, repair and tombstone GC treat them like any other.
+
+pub mod counter;
+pub mod set;
+mod share;

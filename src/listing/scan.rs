@@ -1,0 +1,159 @@
+//! One page of a scan: the merge of the nodes' first keys (REPLICATION.md, section 14).
+//!
+//! Keys are placed by hash, so every node has some keys of any range, and a page asks all nodes at once.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::CursorError;
+use super::index_walk::after_prefix;
+use crate::bucket::Bucket;
+use crate::limits::LIST_LIMIT_MAX;
+use crate::message::client::{RequestError, Scan, Scanned};
+use crate::message::replica::{ReplicaScan, ReplicaScanned};
+use crate::ring::Ring;
+
+/// The first byte of a cursor, which goes on with the bound of the next page.
+const CURSOR_TAG: u8 = b's';
+
+#[derive(Debug)]
+pub struct ScanPage {
+    ring: Arc<Ring>,
+    bucket: Arc<Bucket>,
+    /// The request for each node.
+    pub request: ReplicaScan,
+    replies: Vec<(NodeId, ReplicaScanned)>,
+}
+
+impl ScanPage {
+    pub fn begin(ring: Arc<Ring>, scan: Scan) -> Result<Self, RequestError> {
+        let bucket = Arc::clone(ring.bucket(&scan.bucket)?);
+        if !bucket.ordered {
+            return Err(RequestError::NotOrdered { name: scan.bucket });
+        }
+        let len = [
+            &scan.prefix,
+            &scan.start,
+            &scan.end,
+            &scan.delimiter,
+            &scan.cursor,
+        ]
+        .map(|bound| bound.len() as u64)
+        .into_iter()
+        .max()
+        .unwrap_or(0);
+        // A cursor is a key, a tag and a byte.
+        let limit = u64::from(KEY_LEN_CEILING) + 2;
+        if len > limit {
+            return Err(RequestError::KeyLength { len, limit });
+        }
+        let mut request = ReplicaScan {
+            bucket: bucket.id,
+            until: after_prefix(&scan.prefix)
+                .into_iter()
+                .chain(Some(scan.end).filter(|end| !end.is_empty()))
+                .min(),
+            prefix_len: scan.prefix.len() as u32,
+            from: scan.prefix.max(scan.start),
+            reverse: scan.reverse,
+            delimiter: scan.delimiter,
+            limit: scan.limit.clamp(1, LIST_LIMIT_MAX),
+        };
+        match scan.cursor.first() {
+            None => {}
+            Some(&CURSOR_TAG) => request.narrow(scan.cursor.slice(1..)),
+            Some(_) => return Err(CursorError::Damaged.into()),
+        }
+        Ok(Self {
+            ring,
+            bucket,
+            request,
+            replies: Vec::new(),
+        })
+    }
+
+    pub fn nodes(&self) -> Vec<NodeId> {
+        self.ring
+            .layout()
+            .members()
+            .iter()
+            .map(|member| member.node)
+            .collect()
+    }
+
+    /// Adds a node's reply. A former owner may lack keys that were written after the layout change.
+    pub fn answered(&mut self, node: NodeId, reply: ReplicaScanned) {
+        if self.ring.layout().view().counts_for_reads(reply.view) {
+            self.replies.push((node, reply));
+        }
+    }
+
+    /// The partitions for which fewer than r owners have replied.
+    pub fn incomplete(&self) -> Vec<u16> {
+        let lacks_replies = |slice: &SliceId| {
+            let placement = self.ring.placement(*slice);
+            let r = usize::from(self.bucket.r.without_zones(placement.readers_and_lost()))
+                .min(placement.readers().len());
+            let counts = |(node, reply): &&(NodeId, ReplicaScanned)| {
+                placement.readers().contains(node) && !reply.lacking.contains(&slice.partition.0)
+            };
+            self.replies.iter().filter(counts).count() < r
+        };
+        self.ring
+            .slices()
+            .filter(|slice| slice.n == self.bucket.n)
+            .filter(lacks_replies)
+            .map(|slice| slice.partition.0)
+            .collect()
+    }
+
+    /// The names up to the bound that every reply has reached.
+    pub fn finish(mut self) -> Scanned {
+        let mut page = Scanned {
+            incomplete: self.incomplete(),
+            ..Scanned::default()
+        };
+        let (reverse, limit) = (self.request.reverse, self.request.limit as usize);
+        let rests = self
+            .replies
+            .iter()
+            .filter_map(|(_, reply)| reply.rest.clone());
+        let reached = if reverse { rests.max() } else { rests.min() };
+        let is_reached = |(name, _): &(Bytes, bool)| {
+            reached
+                .as_ref()
+                .is_none_or(|reached| (name < reached) != reverse)
+        };
+        let names: BTreeSet<_> = self
+            .replies
+            .into_iter()
+            .flat_map(|(_, reply)| reply.names)
+            .filter(is_reached)
+            .collect();
+        let mut names = Vec::from_iter(names);
+        if reverse {
+            names.reverse();
+        }
+        let is_cut = names.len() > limit;
+        names.truncate(limit);
+        let goes_on = names.last().is_none_or(|last| self.request.pass(last))
+            && (is_cut || reached.is_some());
+        if let Some(reached) = reached.filter(|_| !is_cut) {
+            self.request.narrow(reached);
+        }
+        if goes_on {
+            page.next = [&[CURSOR_TAG][..], &self.request.bound()].concat().into();
+        }
+        for (name, is_prefix) in names {
+            if is_prefix {
+                &mut page.prefixes
+            } else {
+                &mut page.keys
+            }
+            .push(name);
+        }
+        page
+    }
+}

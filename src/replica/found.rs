@@ -1,0 +1,54 @@
+//! The result of looking up a key's record.
+
+use bytes::Bytes;
+
+/// Result of looking up a record.
+#[derive(Clone)]
+pub(super) enum Found {
+    Nothing,
+    Record(Bytes),
+    Corrupt,
+}
+
+impl Found {
+    /// The lookup result for a record from the store; `Corrupt` if the record's checksum is wrong.
+    pub(super) fn checked(record: Bytes) -> Self {
+        match Record::check(&record) {
+            Ok(_) => Self::Record(record),
+            Err(_) => Self::Corrupt,
+        }
+    }
+
+    /// The record that a write replaces in the slice's Merkle tree.
+    pub(super) fn replaced(&self) -> Replaced {
+        match self {
+            Self::Nothing => Replaced::Nothing,
+            Self::Record(record) => match Record::digest_unchecked(record) {
+                Some(digest) => Replaced::Record(digest),
+                None => Replaced::Unreadable,
+            },
+            Self::Corrupt => Replaced::Unreadable,
+        }
+    }
+
+    /// The first expiry of the record.
+    pub(super) fn expiry(&self) -> Option<WallTime> {
+        match self {
+            Self::Record(record) => Record::first_expiry_of(record),
+            Self::Nothing | Self::Corrupt => None,
+        }
+    }
+
+    /// The record without its expired versions; `None` if it has none.
+    pub(super) fn expired(&self, now: WallTime, rule: ConflictRule) -> Option<Bytes> {
+        let Self::Record(record) = self else {
+            return None;
+        };
+        let mut record = Record::decode_unchecked(record).ok()?;
+        record.expire(now, rule).then(|| record.encode())
+    }
+
+    pub(super) fn is(&self, record: &Bytes) -> bool {
+        matches!(self, Self::Record(found) if found == record)
+    }
+}

@@ -1,0 +1,60 @@
+//! Expiry of versions (REPLICATION.md, section 13).
+
+use bytes::Bytes;
+
+use super::ConflictRule;
+use super::encoding::FORMAT_WITH_EXPIRY;
+use super::record::{Extras, Record, Value, Version};
+use crate::failpoints::{self, PlantedBug};
+use crate::time::WallTime;
+
+impl Version {
+    /// The time from which the value is invisible; `None` if it never expires.
+    pub fn expiry(&self) -> Option<WallTime> {
+        Some(WallTime(self.extras.expires_ms)).filter(|expiry| expiry.0 > 0)
+    }
+
+    pub fn has_expired(&self, now: WallTime) -> bool {
+        self.expiry().is_some_and(|expiry| expiry <= now)
+    }
+}
+
+impl Record {
+    /// The live versions that have not expired.
+    pub fn visible(&self, now: WallTime) -> impl Iterator<Item = &Version> {
+        self.live().filter(move |version| !version.has_expired(now))
+    }
+
+    /// The earliest expiry of a verified record. Only a record with an expiry is decoded.
+    pub fn first_expiry_of(record: &Bytes) -> Option<WallTime> {
+        record
+            .first()
+            .filter(|format| **format == FORMAT_WITH_EXPIRY)?;
+        Self::decode_unchecked(record)
+            .ok()?
+            .live()
+            .filter_map(Version::expiry)
+            .min()
+    }
+
+    /// Deletes the expired versions. Their dots stay in the history, so every owner gets the same record, and no
+    /// concurrent write is touched. Returns whether a version was deleted.
+    pub fn expire(&mut self, now: WallTime, rule: ConflictRule) -> bool {
+        let has_expired = self.versions.iter().any(|version| version.has_expired(now));
+        if rule == ConflictRule::Lww {
+            // The stamp has to stay, or an older write would win.
+            for version in self
+                .versions
+                .iter_mut()
+                .filter(|version| version.has_expired(now))
+            {
+                (version.value, version.extras) = (Value::Tombstone, Extras::default());
+            }
+        } else if has_expired && failpoints::is_planted(PlantedBug::ExpireConcurrentWrites) {
+            self.versions.clear();
+        } else {
+            self.versions.retain(|version| !version.has_expired(now));
+        }
+        has_expired
+    }
+}

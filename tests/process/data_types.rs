@@ -1,0 +1,386 @@
+//! Expiry, conditions, ordered keys, sets, counters and changes of buckets, with real processes.
+
+use std::cell::Cell;
+
+use cartwheel_client::{
+    Bucket, BucketPolicy, Client, QuorumKind, RequestError, TcpConnect, ValueType,
+};
+use futures::future::{join, join_all};
+use serde_json::json;
+
+use crate::cluster::Cluster;
+use crate::command::{Ended, run, run_with_input};
+use crate::http::{Reply, address_of, send};
+use crate::secure::eventually;
+
+const RACERS: u16 = 64;
+const INCREMENTERS: u16 = 16;
+
+/// Clients of one node each, spread over all nodes.
+async fn clients(cluster: &Cluster, count: u16) -> Vec<Client> {
+    join_all((0..count).map(|number| cluster.client_of(1 + number % 3))).await
+}
+
+/// Waits until every node has the same buckets as node 1.
+async fn buckets_spread(cluster: &Cluster) {
+    let nodes = clients(cluster, 3).await;
+    let wanted = nodes[0].buckets().await.unwrap();
+    for node in &nodes {
+        eventually(async || (node.buckets().await.unwrap() == wanted).then_some(())).await;
+    }
+}
+
+#[tokio::test]
+async fn one_of_many_racing_conditional_puts_wins() {
+    let keys =
+        std::env::var("CARTWHEEL_RACED_KEYS").map_or(20, |keys| keys.parse::<u32>().unwrap());
+    let cluster = Cluster::start().await;
+    let clients = clients(&cluster, RACERS).await;
+    for key in (0..keys).map(|number| format!("seat-{number}")) {
+        let puts = clients.iter().enumerate().map(|(racer, client)| {
+            client
+                .bucket("default")
+                .put(&key, racer.to_string())
+                .if_absent()
+                .send()
+        });
+        let mut winners = Vec::new();
+        for (racer, outcome) in join_all(puts).await.into_iter().enumerate() {
+            match outcome {
+                Ok(_) => winners.push(racer.to_string()),
+                Err(error) => assert_eq!(
+                    error.refusal(),
+                    Some(&RequestError::ConditionFailed { exists: true }),
+                    "{error}"
+                ),
+            }
+        }
+        assert_eq!(winners.len(), 1, "{key}: {winners:?}");
+        let stored = clients[0]
+            .bucket("default")
+            .get(&key)
+            .r(QuorumKind::All)
+            .await
+            .unwrap();
+        assert_eq!(stored.value().unwrap().unwrap(), &winners[0], "{key}");
+    }
+}
+
+#[derive(Default)]
+struct Increments {
+    acknowledged: Cell<i64>,
+    in_doubt: Cell<i64>,
+    is_over: Cell<bool>,
+}
+
+impl Increments {
+    async fn send(&self, bucket: Bucket) {
+        while !self.is_over.get() {
+            match bucket.counter("hits").add(1).await {
+                Ok(_) => self.acknowledged.set(self.acknowledged.get() + 1),
+                Err(error) if error.outcome_is_unknown() => {
+                    self.in_doubt.set(self.in_doubt.get() + 1)
+                }
+                Err(_) => tokio::task::yield_now().await,
+            }
+        }
+    }
+
+    async fn acknowledged_more(&self) {
+        let wanted = self.acknowledged.get() + 100;
+        eventually(async || (self.acknowledged.get() >= wanted).then_some(())).await;
+    }
+}
+
+#[tokio::test]
+async fn a_counter_loses_and_repeats_no_increment_through_a_freeze_and_a_kill() {
+    let mut cluster = Cluster::start().await;
+    let policy = BucketPolicy {
+        name: "hits".to_owned(),
+        value_type: ValueType::Counter,
+        ..BucketPolicy::default_bucket(3)
+    };
+    cluster
+        .client_of(1)
+        .await
+        .create_bucket(policy)
+        .await
+        .unwrap();
+    buckets_spread(&cluster).await;
+    let clients = join_all((0..INCREMENTERS).map(|_| cluster.client())).await;
+    let increments = Increments::default();
+    let senders = join_all(
+        clients
+            .iter()
+            .map(|client| increments.send(client.bucket("hits"))),
+    );
+    let faults = async {
+        increments.acknowledged_more().await;
+        cluster.signal(3, "STOP").await;
+        increments.acknowledged_more().await;
+        cluster.signal(3, "CONT").await;
+        cluster.kill(2).await;
+        increments.acknowledged_more().await;
+        cluster.start_node(2);
+        cluster.serves(2).await;
+        increments.acknowledged_more().await;
+        increments.is_over.set(true);
+    };
+    join(senders, faults).await;
+
+    let bucket = cluster.client().await.bucket("hits");
+    let read = eventually(async || bucket.get("hits").r(QuorumKind::All).await.ok()).await;
+    let total: i64 = String::from_utf8_lossy(read.value().unwrap().unwrap())
+        .parse()
+        .unwrap();
+    let acknowledged = increments.acknowledged.get();
+    let possible = acknowledged..=acknowledged + increments.in_doubt.get();
+    assert!(possible.contains(&total), "{total} is outside {possible:?}");
+}
+
+/// The command line and the HTTP API of node 1.
+struct User(Cluster);
+
+impl User {
+    async fn run(&self, line: &str) -> Ended {
+        let endpoint = self.0.endpoint(1);
+        let on = ["--endpoint", &endpoint, "--timeout", "20000"];
+        run(&line.split(' ').chain(on).collect::<Vec<_>>()).await
+    }
+
+    async fn ok(&self, line: &str) -> String {
+        self.run(line).await.ok()
+    }
+
+    async fn refused(&self, line: &str, code: i32, reason: &str) {
+        let error = self.run(line).await.failed(code);
+        assert!(error.contains(reason), "{line}: {error}");
+    }
+
+    async fn change_bucket(&self, words: &str) {
+        self.ok(&format!("bucket {words}")).await;
+        buckets_spread(&self.0).await;
+    }
+
+    async fn http(&self, line: &str, headers: &[&str], body: &str) -> Reply {
+        let address = address_of(&self.0.endpoint(1));
+        send(&TcpConnect, &address, line, headers, body.as_bytes()).await
+    }
+
+    async fn get(&self, path: &str) -> Reply {
+        self.http(&format!("GET /v1/buckets/{path}"), &[], "").await
+    }
+
+    async fn post(&self, path: &str, body: &str) -> Reply {
+        self.http(&format!("POST {path}"), &[JSON], body).await
+    }
+
+    async fn change_bucket_by_http(&self, path: &str, body: &str) {
+        let reply = self.post(&format!("/api/v1/buckets{path}"), body).await;
+        assert_eq!(reply.status, 200, "{}", reply.json());
+        buckets_spread(&self.0).await;
+    }
+}
+
+const JSON: &str = "Content-Type: application/json";
+
+#[tokio::test]
+async fn the_command_line_has_every_data_type() {
+    let user = User(Cluster::start().await);
+    conditions_and_expiry_by_commands(&user).await;
+    ordered_keys_by_commands(&user).await;
+    sets_and_counters_by_commands(&user).await;
+
+    user.refused("bucket truncate files", 2, "--yes").await;
+    assert_ne!(user.ok("list files").await, "");
+    user.change_bucket("truncate files --yes").await;
+    assert_eq!(user.ok("list files").await, "");
+    user.change_bucket("update files --ttl 30m").await;
+    assert!(user.ok("bucket list").await.contains("ttl=30m ordered"));
+    user.change_bucket("delete files --yes").await;
+    user.refused("list files", 3, "no bucket").await;
+}
+
+async fn conditions_and_expiry_by_commands(user: &User) {
+    let first = user
+        .run("put default seat ann --if-absent -o json")
+        .await
+        .json();
+    user.refused("put default seat bob --if-absent", 3, "condition failed")
+        .await;
+    let unchanged = format!(
+        "--if-unchanged --context {}",
+        first["context"].as_str().unwrap()
+    );
+    user.ok(&format!("put default seat cy {unchanged}")).await;
+    user.refused(
+        &format!("delete default seat {unchanged}"),
+        3,
+        "condition failed",
+    )
+    .await;
+    assert_eq!(user.ok("get default seat").await, "cy");
+
+    user.ok("put default long 1 --ttl 1h").await;
+    user.ok("put default short 1 --ttl 100ms").await;
+    eventually(async || (user.run("get default short").await.code == Some(1)).then_some(())).await;
+    assert_eq!(user.ok("get default long").await, "1");
+}
+
+async fn ordered_keys_by_commands(user: &User) {
+    user.refused("list default --prefix s", 3, "not ordered")
+        .await;
+    user.change_bucket("create files --ordered").await;
+    for key in ["b/2", "c", "a", "b/1"] {
+        user.ok(&format!("put files {key} x")).await;
+    }
+    assert_eq!(user.ok("list files --delimiter /").await, "a\nb/\nc\n");
+    assert_eq!(
+        user.ok("list files --start b --end c --reverse").await,
+        "b/2\nb/1\n"
+    );
+    assert_eq!(
+        user.ok("list files --prefix b/ --values").await,
+        "b/1\tx\nb/2\tx\n"
+    );
+    assert_eq!(
+        user.run("delete files --prefix b/ --yes -o json")
+            .await
+            .json(),
+        json!({ "deleted": 2 })
+    );
+    assert_eq!(user.ok("list files").await, "a\nc\n");
+}
+
+async fn sets_and_counters_by_commands(user: &User) {
+    user.change_bucket("create carts --type set").await;
+    user.change_bucket("create hits --type counter").await;
+    user.ok("set add carts k tea milk eggs").await;
+    user.ok("set remove carts k tea").await;
+    user.ok("counter add hits k 7").await;
+    user.ok("counter add hits k -2").await;
+    user.refused("put carts k milk", 3, "type set").await;
+    let endpoint = user.0.endpoint(1);
+    for (bucket, change, value) in [
+        ("carts", "set add carts k jam", "eggs\nmilk\n"),
+        ("hits", "counter add hits k", "5\n"),
+    ] {
+        let exported = user.ok(&format!("export {bucket} -")).await;
+        user.ok(change).await;
+        // The second import must change nothing.
+        for _ in 0..2 {
+            run_with_input(
+                &["import", bucket, "-", "--endpoint", &endpoint],
+                exported.as_bytes(),
+            )
+            .await
+            .ok();
+            assert_eq!(user.ok(&format!("get {bucket} k")).await, value);
+        }
+    }
+}
+
+#[tokio::test]
+async fn the_http_api_has_every_data_type() {
+    let user = User(Cluster::start().await);
+    conditions_and_expiry_by_http(&user).await;
+    sets_and_counters_by_http(&user).await;
+
+    user.change_bucket_by_http("", r#"{"name":"files","ordered":true}"#)
+        .await;
+    for key in ["b/2", "c", "a", "b/1"] {
+        user.http(&format!("PUT /v1/buckets/files/keys/{key}"), &[], "x")
+            .await;
+    }
+    let top = user.get("files/keys?delimiter=/").await.json();
+    assert_eq!(
+        (&top["keys"], &top["prefixes"]),
+        (&json!(["a", "c"]), &json!(["b/"]))
+    );
+    let page = user
+        .get("files/keys?prefix=b/&reverse=true&values=true")
+        .await
+        .json();
+    assert_eq!(page["keys"], json!(["b/2", "b/1"]));
+    assert_eq!(page["values"][1]["values"][0]["value"], "eA==");
+    assert_eq!(
+        user.get("default/keys?prefix=s").await.problem(),
+        "400 NotOrdered"
+    );
+
+    let sizes = user.http("GET /api/v1/buckets/sizes", &[], "").await.json();
+    assert_eq!(sizes.as_array().unwrap().len(), 4, "{sizes}");
+    user.change_bucket_by_http("/files/update", r#"{"value_len_max":1}"#)
+        .await;
+    let long = user.http("PUT /v1/buckets/files/keys/d", &[], "xx").await;
+    assert_eq!(long.problem(), "413 ValueTooLarge");
+    user.change_bucket_by_http("/files/truncate", "{}").await;
+    assert_eq!(user.get("files/keys/a").await.problem(), "404 NotFound");
+    user.change_bucket_by_http("/files/delete", "{}").await;
+    assert_eq!(
+        user.get("files/keys/a").await.problem(),
+        "404 UnknownBucket"
+    );
+}
+
+async fn conditions_and_expiry_by_http(user: &User) {
+    let [put, delete] =
+        ["PUT", "DELETE"].map(|method| format!("{method} /v1/buckets/default/keys/seat"));
+    let absent = ["If-None-Match: *"];
+    assert_eq!(user.http(&put, &absent, "ann").await.status, 204);
+    assert_eq!(
+        user.http(&put, &absent, "bob").await.problem(),
+        "412 ConditionFailed"
+    );
+    let unchanged = format!(
+        "If-Match: {}",
+        user.get("default/keys/seat").await.header("etag")
+    );
+    assert_eq!(user.http(&put, &[&unchanged], "cy").await.status, 204);
+    assert_eq!(
+        user.http(&delete, &[&unchanged], "").await.problem(),
+        "412 ConditionFailed"
+    );
+    assert_eq!(user.get("default/keys/seat").await.body, b"cy");
+
+    let short = user
+        .http("PUT /v1/buckets/default/keys/short?ttl=100ms", &[], "1")
+        .await;
+    assert_eq!(short.status, 204);
+    eventually(async || (user.get("default/keys/short").await.status == 404).then_some(())).await;
+}
+
+async fn sets_and_counters_by_http(user: &User) {
+    user.change_bucket_by_http("", r#"{"name":"carts","value_type":"set"}"#)
+        .await;
+    user.change_bucket_by_http("", r#"{"name":"hits","value_type":"counter"}"#)
+        .await;
+    let (cart, hits) = ("/v1/buckets/carts/keys/k", "/v1/buckets/hits/keys/k");
+    for (path, operation) in [
+        (cart, r#"{"add":"tea"}"#),
+        (cart, r#"{"add":{"base64":"/w=="}}"#),
+        (cart, r#"{"add":"milk"}"#),
+        (cart, r#"{"remove":"tea"}"#),
+        (hits, r#"{"increment":-3}"#),
+    ] {
+        assert_eq!(user.post(path, operation).await.status, 204, "{operation}");
+    }
+    assert_eq!(
+        user.post(cart, r#"{"increment":1}"#).await.problem(),
+        "400 WrongType"
+    );
+    let keyed = user
+        .http(
+            &format!("POST {hits}"),
+            &[JSON, "Idempotency-Key: one"],
+            r#"{"increment":1}"#,
+        )
+        .await;
+    assert_eq!(keyed.problem(), "400 BadRequest");
+    let set = user.get("carts/keys/k").await;
+    assert_eq!(
+        (set.status, &set.json()["elements"]),
+        (200, &json!(["milk", { "base64": "/w==" }]))
+    );
+    assert_eq!(user.get("hits/keys/k").await.json(), json!(-3));
+}

@@ -1,0 +1,63 @@
+//! Bucket changes, expiry, ordered keys, conditions, sets and counters.
+
+use crate::cases::{data_types, data_types_under_faults};
+use crate::seeds::seeds;
+
+#[test]
+fn a_bucket_that_is_created_again_is_empty_and_the_old_records_go() {
+    for seed in seeds() {
+        data_types::of_a_recreated_bucket(seed).run().assert_clean();
+    }
+}
+
+#[test]
+fn an_expired_version_is_deleted_and_a_concurrent_write_survives() {
+    for seed in seeds() {
+        data_types::of_an_expiry_beside_a_concurrent_write(seed)
+            .run()
+            .assert_clean();
+    }
+}
+
+#[test]
+fn a_scan_lists_every_key_after_crashes_and_a_join() {
+    for seed in seeds() {
+        data_types::of_an_index_across_crashes(seed)
+            .run()
+            .assert_clean();
+    }
+}
+
+#[test]
+fn exactly_one_of_racing_conditional_writes_wins() {
+    for seed in seeds() {
+        data_types::of_racing_conditions(seed).run().assert_clean();
+    }
+}
+
+#[test]
+fn an_add_wins_over_a_concurrent_remove_and_a_removed_element_stays_out() {
+    for seed in seeds() {
+        data_types::of_a_remove_beside_a_concurrent_add(seed)
+            .run()
+            .assert_clean();
+    }
+}
+
+#[test]
+fn a_counter_loses_no_increment_when_its_versions_are_folded() {
+    for seed in seeds() {
+        data_types::of_a_counter_across_restarts(seed)
+            .run()
+            .assert_clean();
+    }
+}
+
+#[test]
+fn all_types_keep_their_promises_under_random_faults_and_a_join() {
+    for seed in seeds() {
+        data_types_under_faults::and_a_join(seed)
+            .run()
+            .assert_clean();
+    }
+}
