@@ -30,6 +30,7 @@ mod idle_clients;
 mod init;
 mod joining;
 mod killed;
+mod logins;
 mod lost_disk;
 mod lost_nodes;
 mod permissions;

@@ -181,6 +181,7 @@ async fn a_flood_of_wrong_passwords_is_slowed_and_counted_while_others_are_serve
         }
     };
     let (refusals, ()) = tokio::join!(join_all(flood), served);
+    let seconds = began.elapsed().as_secs() as usize;
     let checked = refusals
         .iter()
         .filter(|refusal| *refusal == "401 Unauthenticated")
@@ -192,12 +193,12 @@ async fn a_flood_of_wrong_passwords_is_slowed_and_counted_while_others_are_serve
             .count(),
         200 - checked
     );
-    // One guess a second for the victim, and one for all unknown names.
-    assert!(
-        (2..=2 * began.elapsed().as_secs() as usize).contains(&checked),
-        "{checked} in {:?}",
-        began.elapsed()
-    );
+    let at_victim = refusals.iter().step_by(2);
+    let guesses = at_victim
+        .filter(|refusal| *refusal == "401 Unauthenticated")
+        .count();
+    assert!(guesses <= seconds, "{guesses} guesses in {seconds} s");
+    assert_ne!(checked, 0);
     assert_eq!(
         metric("cartwheel_failed_logins").await - failed,
         checked as f64

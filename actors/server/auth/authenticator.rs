@@ -1,6 +1,7 @@
 //! Who a client is, and what the client may do.
 
 use std::collections::BTreeMap;
+use std::hash::Hash;
 use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -10,10 +11,11 @@ use cartwheel::message::Kind;
 use cartwheel::message::client::{Login, Password, RequestError};
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
-use siphasher::sip128::SipHasher;
+use siphasher::sip128::{Hasher128, SipHasher};
 
 use super::Caller;
-use super::throttle::Throttle;
+use super::failed_logins::FailedLogins;
+use super::throttle::{Throttle, Turn};
 use crate::runtime::tls::Security;
 use crate::runtime::{EntropySource, Locked, Passwords, SharedStats, Snapshot};
 
@@ -35,10 +37,24 @@ pub struct Authenticator {
     ring: Snapshot<Ring>,
     entropy: Arc<dyn EntropySource>,
     throttle: Throttle,
+    failed: FailedLogins,
     /// The keyed digest of each user's last verified password and its hash. HTTP clients log in with every request,
     /// and argon2 takes tens of milliseconds.
     verified: Locked<BTreeMap<String, u128>>,
     digest_key: OnceLock<SipHasher>,
+}
+
+/// A login by password, with the user's credential at the time of the login's turn.
+struct Attempt {
+    address: IpAddr,
+    /// Empty for an unknown name, which stays out of the log: it may be a password.
+    name: String,
+    hash: Option<PasswordHash>,
+    since: u32,
+    /// The keyed digest of name, hash and password.
+    credential: u128,
+    /// The keyed digest of `credential` and the address.
+    guess: u128,
 }
 
 impl Authenticator {
@@ -50,6 +66,7 @@ impl Authenticator {
             ring,
             entropy,
             throttle: Throttle::default(),
+            failed: FailedLogins::default(),
             verified: Locked::default(),
             digest_key: OnceLock::new(),
         }
@@ -124,49 +141,70 @@ impl Authenticator {
     async fn by_password(
         self: &Arc<Self>,
         address: IpAddr,
-        Login { user, password }: Login,
+        login: Login,
     ) -> Result<Principal, RequestError> {
-        // An unknown name stays out of the log: it may be a password.
-        let name = self
-            .ring
-            .read()
-            .users()
-            .get(&user)
-            .map(|_| user)
-            .unwrap_or_default();
-        // Verified passwords wait for their turn too, or a quick success would tell a right guess from a queued one.
-        let turn = self.throttle.turn((address.into(), name.clone())).await;
-        let turn = turn.ok_or(RequestError::Overloaded {
-            retry_after_ms: PENALTY.as_millis() as u32,
-        })?;
-        let (hash, since) = match self.ring.read().users().get(&name) {
-            Some(User {
-                password, since, ..
-            }) => (password.clone(), *since),
-            None => (None, 0),
-        };
-        let digest = hash.as_ref().map(|hash| self.digest(hash, &password));
-        if digest.is_some() && self.verified.lock().get(&name).copied() == digest {
+        // Remembered passwords wait for their turn too, or a quick reply would tell them from queued guesses.
+        let turn = self.throttle.turn(address.into(), self.digest(&login.user));
+        let turn = turn.await.ok_or_else(overloaded)?;
+        let attempt = self.attempt(address, &login);
+        if self.verified.lock().get(&attempt.name) == Some(&attempt.credential) {
+            let Attempt { name, since, .. } = attempt;
             return Ok(Principal::User { name, since });
+        }
+        if let Some(repeat) = self.failed.repeat(attempt.guess) {
+            drop(turn);
+            return Err(self.refuse(&attempt, repeat.is_logged).await);
         }
         // A task of its own keeps the turn even if the client disconnects.
         let own = Arc::clone(self);
-        let attempt = actix_rt::spawn(async move {
-            let _turn = turn;
-            if let (true, Some(digest)) = (own.passwords.verify(password, hash).await, digest) {
-                own.remember(&name, digest);
-                return Some(Principal::User { name, since });
-            }
-            own.stats.lock().failed_logins += 1;
-            tracing::warn!(target: "audit", user = %name, %address, "login failed");
-            tokio::time::sleep(PENALTY).await;
-            None
-        });
-        attempt
-            .await
-            .ok()
-            .flatten()
-            .ok_or_else(|| unauthenticated("wrong user or password"))
+        let checked =
+            actix_rt::spawn(async move { own.verify(turn, attempt, login.password).await });
+        checked.await.map_err(|_| overloaded())?
+    }
+
+    fn attempt(&self, address: IpAddr, Login { user, password }: &Login) -> Attempt {
+        let (name, hash, since) = match self.ring.read().users().get(user) {
+            Some(User {
+                password, since, ..
+            }) => (user.clone(), password.clone(), *since),
+            None => (String::new(), None, 0),
+        };
+        let credential = self.digest((user, hash.as_ref().map(|hash| &hash.0), &password.0));
+        let guess = self.digest((credential, address));
+        Attempt {
+            address,
+            name,
+            hash,
+            since,
+            credential,
+            guess,
+        }
+    }
+
+    /// Checks a new guess. A wrong guess keeps its turn until the penalty is over.
+    async fn verify(
+        &self,
+        turn: Turn,
+        attempt: Attempt,
+        password: Password,
+    ) -> Result<Principal, RequestError> {
+        let is_right = turn.hash(self.passwords.verify(password, attempt.hash.clone()));
+        if !is_right.await.ok_or_else(overloaded)? {
+            self.failed.remember(attempt.guess);
+            return Err(self.refuse(&attempt, true).await);
+        }
+        self.remember(&attempt.name, attempt.credential);
+        let Attempt { name, since, .. } = attempt;
+        Ok(Principal::User { name, since })
+    }
+
+    async fn refuse(&self, attempt: &Attempt, is_logged: bool) -> RequestError {
+        self.stats.lock().failed_logins += 1;
+        if is_logged {
+            tracing::warn!(target: "audit", user = %attempt.name, address = %attempt.address, "login failed");
+        }
+        tokio::time::sleep(PENALTY).await;
+        unauthenticated("wrong user or password")
     }
 
     fn remember(&self, name: &str, digest: u128) {
@@ -175,12 +213,19 @@ impl Authenticator {
         verified.insert(name.to_owned(), digest);
     }
 
-    fn digest(&self, PasswordHash(hash): &PasswordHash, Password(password): &Password) -> u128 {
-        let key = self.digest_key.get_or_init(|| {
+    fn digest(&self, value: impl Hash) -> u128 {
+        let mut hasher = *self.digest_key.get_or_init(|| {
             let mut entropy = self.entropy.fork();
             SipHasher::new_with_keys(entropy.next_u64(), entropy.next_u64())
         });
-        key.hash([&**hash, password].concat().as_bytes()).as_u128()
+        value.hash(&mut hasher);
+        hasher.finish128().as_u128()
+    }
+}
+
+fn overloaded() -> RequestError {
+    RequestError::Overloaded {
+        retry_after_ms: PENALTY.as_millis() as u32,
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod authenticator;
 mod caller;
+mod failed_logins;
 mod throttle;
 
 pub use authenticator::{AuthStats, Authenticator};

@@ -1,7 +1,8 @@
-//! The throttle of password logins: one attempt at a time for each client address and user.
+//! The throttle of password logins: one attempt at a time for each client address and name.
 //!
-//! A failed attempt keeps its turn for a second, so an address has one guess per second at a user's password. Other
-//! addresses, other users and open connections don't wait.
+//! A wrong guess keeps its turn for a second, so an address has one guess per second at a user's password. Other
+//! addresses, other users and open connections don't wait. The throttle does not know which names are users, so its
+//! timing can't show them.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -12,37 +13,99 @@ use tokio::sync::{Mutex, OwnedMutexGuard};
 
 use crate::runtime::Locked;
 
-/// The most pairs of address and user with a login in progress.
-const QUEUES_MAX: usize = 4096;
+/// The most addresses with a login in progress.
+const ADDRESSES_MAX: usize = 4096;
 
-/// The longest wait for a turn: longer than one failed attempt, and shorter than a client's connect timeout.
-const TURN_TIMEOUT: Duration = Duration::from_millis(1500);
+/// The most names with a login in progress from one address.
+const NAMES_MAX: usize = 256;
 
-/// A client address and the name of a user; all unknown names share the empty name.
-type QueueKey = (ClientAddress, String);
+/// The longest wait in a queue: longer than one failed attempt, and shorter than a client's connect timeout.
+const QUEUE_TIMEOUT: Duration = Duration::from_millis(1500);
 
 #[derive(Debug, Default)]
-pub(super) struct Throttle(Locked<BTreeMap<QueueKey, Weak<Mutex<()>>>>);
+pub(super) struct Throttle(InUse<ClientAddress, AddressQueues>);
+
+#[derive(Debug, Default)]
+struct AddressQueues {
+    /// By the keyed digest of the name.
+    names: InUse<u128, Mutex<()>>,
+    /// An address waits for one password hash at a time, so that its many names don't delay other addresses.
+    hashes: Mutex<()>,
+}
+
+/// The turn of one attempt, which lasts until this value is dropped.
+pub(super) struct Turn {
+    address: Arc<AddressQueues>,
+    _name: OwnedMutexGuard<()>,
+}
 
 impl Throttle {
-    /// Waits for the turn of an attempt, which lasts until the guard is dropped. `None` under overload.
-    pub(super) async fn turn(&self, key: QueueKey) -> Option<OwnedMutexGuard<()>> {
-        let queue = self.queue(key)?;
-        tokio::time::timeout(TURN_TIMEOUT, queue.lock_owned())
-            .await
-            .ok()
+    /// Waits for the turn of an attempt. `None` under overload.
+    pub(super) async fn turn(&self, address: ClientAddress, name: u128) -> Option<Turn> {
+        let address = self.0.get(address, ADDRESSES_MAX)?;
+        let queue = address.names.get(name, NAMES_MAX)?;
+        let name = tokio::time::timeout(QUEUE_TIMEOUT, queue.lock_owned()).await;
+        Some(Turn {
+            address,
+            _name: name.ok()?,
+        })
     }
+}
 
-    fn queue(&self, key: QueueKey) -> Option<Arc<Mutex<()>>> {
-        let mut queues = self.0.lock();
-        if let Some(queue) = queues.get(&key).and_then(Weak::upgrade) {
-            return Some(queue);
+impl Turn {
+    /// Computes a password hash after the earlier hashes of this address. `None` under overload, and only after a wait
+    /// that is longer than the penalty of a wrong guess.
+    pub(super) async fn hash<T>(&self, hash: impl Future<Output = T>) -> Option<T> {
+        let queue = tokio::time::timeout(QUEUE_TIMEOUT, self.address.hashes.lock());
+        let _first = queue.await.ok()?;
+        Some(hash.await)
+    }
+}
+
+/// A bounded map whose values exist while they are in use.
+#[derive(Debug)]
+struct InUse<K, V>(Locked<BTreeMap<K, Weak<V>>>);
+
+impl<K, V> Default for InUse<K, V> {
+    fn default() -> Self {
+        Self(Locked::default())
+    }
+}
+
+impl<K: Ord, V: Default> InUse<K, V> {
+    /// The value of a key, or a new value. `None` if `limit` other values are in use.
+    fn get(&self, key: K, limit: usize) -> Option<Arc<V>> {
+        let mut values = self.0.lock();
+        if let Some(value) = values.get(&key).and_then(Weak::upgrade) {
+            return Some(value);
         }
-        if queues.len() >= QUEUES_MAX {
-            queues.retain(|_, queue| queue.strong_count() > 0);
+        if values.len() >= limit {
+            values.retain(|_, value| value.strong_count() > 0);
         }
-        let queue = (queues.len() < QUEUES_MAX).then(Arc::default)?;
-        queues.insert(key, Arc::downgrade(&queue));
-        Some(queue)
+        let value = (values.len() < limit).then(Arc::default)?;
+        values.insert(key, Arc::downgrade(&value));
+        Some(value)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::IpAddr;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn an_address_with_too_many_names_is_refused_and_other_addresses_are_not() {
+        let throttle = Throttle::default();
+        let [flooder, other] = [1, 2].map(|host| IpAddr::from([10, 0, 0, host]).into());
+        let mut turns = Vec::new();
+        for name in 1..=NAMES_MAX as u128 {
+            turns.push(throttle.turn(flooder, name).await.unwrap());
+        }
+        assert!(throttle.turn(flooder, 0).await.is_none());
+        assert!(throttle.turn(flooder, 1).await.is_none());
+        assert!(throttle.turn(other, 1).await.is_some());
+        turns.pop();
+        assert!(throttle.turn(flooder, 0).await.is_some());
     }
 }

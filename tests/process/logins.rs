@@ -1,0 +1,42 @@
+//! Wrong passwords from an address that several clients share.
+
+use futures::future::join_all;
+
+use crate::http::{address_of, basic, send};
+use crate::secure::{PASSWORD, Secure};
+
+/// The statuses of simultaneous logins at node 1, each on a new connection.
+async fn statuses<const N: usize>(secure: &Secure, logins: [(&str, &str); N]) -> Vec<u16> {
+    let address = address_of(&secure.cluster.endpoint(1));
+    join_all(logins.map(async |(user, password)| {
+        let login = basic(user, password);
+        send(&secure.tls, &address, "GET /metrics", &[&login], b"")
+            .await
+            .status
+    }))
+    .await
+}
+
+#[tokio::test]
+async fn a_repeated_wrong_password_delays_no_other_login_of_its_user() {
+    let secure = Secure::start().await;
+    secure.add("shop", None).await;
+    let mut logins = [("shop", "stale password"); 9];
+    assert_eq!(statuses(&secure, [logins[0]]).await, [401]);
+    // If each repeat took a turn of a second, all but two of these logins would time out with 503.
+    logins[8].1 = PASSWORD;
+    assert_eq!(
+        statuses(&secure, logins).await,
+        [&[401; 8][..], &[200]].concat()
+    );
+}
+
+#[tokio::test]
+async fn unknown_names_wait_for_each_other_no_more_than_users_do() {
+    let secure = Secure::start().await;
+    let names = ["ada", "bob", "cy", "dee"].map(|name| (name, PASSWORD));
+    assert_eq!(statuses(&secure, names).await, [401; 4]);
+    // Guesses at one unknown name queue up like guesses at a user.
+    let guesses = ["1", "2", "3", "4", "5", "6"].map(|guess| ("ada", guess));
+    assert!(statuses(&secure, guesses).await.contains(&503));
+}
