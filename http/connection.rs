@@ -20,6 +20,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::dispatch::{Peer, respond};
 use crate::shared::Shared;
+use crate::socket::Socket;
 
 /// A connection ends if no request has begun or ended for this long: it is idle, sends its request too slowly, or does
 /// not read its response. No request takes as long.
@@ -89,17 +90,19 @@ pub async fn serve(
 ) {
     // A failure means that the connection is closed already.
     let _ = stream.set_nodelay(true);
+    let socket = Socket::new(stream);
     let served = async {
         let Accepted { stream, security } = match &shared.tls {
-            Some(tls) => timeout(HANDSHAKE_TIMEOUT, tls.accept(Box::new(stream)))
+            Some(tls) => timeout(HANDSHAKE_TIMEOUT, tls.accept(Box::new(socket.clone())))
                 .await
                 .ok()?
                 .ok()?,
-            None => Accepted::plaintext(Box::new(stream)),
+            None => Accepted::plaintext(Box::new(socket.clone())),
         };
         let peer = Peer {
             address,
             security,
+            socket,
             login: Default::default(),
         };
         let service = service_fn(|request| async {

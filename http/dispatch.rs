@@ -4,9 +4,9 @@ use std::cell::RefCell;
 use std::net::IpAddr;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use cartwheel::message::Message;
 use cartwheel::message::client::{BucketCreate, Login, Password, RequestError};
 use cartwheel::message::hello::Hello;
+use cartwheel::message::{Kind, Message};
 use cartwheel_actors::runtime::tls::Security;
 use cartwheel_actors::{Caller, Gateway};
 use hyper::body::Incoming;
@@ -22,8 +22,9 @@ use crate::call::Call;
 use crate::origin;
 use crate::problem::Problem;
 use crate::route::{Action, Route};
-use crate::routes::ROUTES;
+use crate::routes::{ROUTES, with_time};
 use crate::shared::Shared;
+use crate::socket::Socket;
 
 /// The policy of every response but the console's: a stored value runs no script, and has an origin of its own.
 const SANDBOX: &str = "sandbox; default-src 'none'; frame-ancestors 'none'";
@@ -32,6 +33,7 @@ const SANDBOX: &str = "sandbox; default-src 'none'; frame-ancestors 'none'";
 pub struct Peer {
     pub address: IpAddr,
     pub security: Security,
+    pub socket: Socket,
     /// The connection's last login with its `Authorization` header. Its later requests skip the throttle of logins, where
     /// they would wait behind the wrong passwords of other clients at the same address.
     pub login: RefCell<Option<(Option<HeaderValue>, Caller)>>,
@@ -106,28 +108,42 @@ async fn dispatch(
     )?;
     let gateway = shared.gateway()?;
     let caller = peer.caller(gateway, &head.headers).await?;
-    // The body of a new bucket names the bucket, so `Gateway::ask` checks that permission.
-    if kind != BucketCreate::KIND {
-        gateway
-            .authorize(
-                &caller,
-                kind,
-                route.path.contains("{bucket}").then_some(&bucket),
-            )
-            .inspect_err(|error| {
-                gateway.audit_refusal(&caller, kind, error);
-            })?;
-    }
-    handler(Call {
+    authorize(
+        gateway,
+        &caller,
+        kind,
+        route.path.contains("{bucket}").then_some(&bucket),
+    )?;
+    let is_key_value = path.starts_with("/v1/");
+    let handled = handler(Call {
         shared,
         gateway,
         caller,
+        socket: &peer.socket,
         head,
         body: Some(body),
         bucket,
         key: key.into(),
+    });
+    let response = handled.await.unwrap_or_else(Problem::into_response);
+    Ok(match is_key_value {
+        true => with_time(response, gateway.time()),
+        false => response,
     })
-    .await
+}
+
+fn authorize(
+    gateway: &Gateway,
+    caller: &Caller,
+    kind: Kind,
+    bucket: Option<&str>,
+) -> Result<(), RequestError> {
+    // The body of a new bucket names the bucket, so `Gateway::ask` checks that permission.
+    if kind == BucketCreate::KIND {
+        return Ok(());
+    }
+    let authorized = gateway.authorize(caller, kind, bucket);
+    authorized.inspect_err(|error| gateway.audit_refusal(caller, kind, error))
 }
 
 fn no_route(path: &str) -> Response {

@@ -23,10 +23,10 @@ pub struct Problem {
 impl Problem {
     /// An error of the HTTP request itself.
     pub fn new(status: StatusCode, title: &str, detail: impl Into<String>) -> Self {
-        let kind = if status == StatusCode::FORBIDDEN {
-            ErrorKind::NotAllowed
-        } else {
-            ErrorKind::FixRequest
+        let kind = match status {
+            StatusCode::FORBIDDEN => ErrorKind::NotAllowed,
+            StatusCode::CONFLICT => ErrorKind::Conflict,
+            _ => ErrorKind::FixRequest,
         };
         Self {
             title: title.to_owned(),

@@ -153,7 +153,7 @@ impl Gateway {
         timeout_ms: u32,
     ) -> Result<ClientReply, RequestError> {
         self.authorize(caller, key_request.kind(), Some(key_request.bucket()))?;
-        // The node has stamped this write on arrival, so the write must outrank earlier writes like a first attempt.
+        // This may be the first attempt, which must not be acknowledged if it has lost: the caller must see `Outranked`.
         let is_lww = |ring: &Ring| {
             ring.bucket(key_request.bucket())
                 .is_ok_and(|own| own.conflict == ConflictRule::Lww)

@@ -15,6 +15,8 @@ mod updates;
 mod values;
 mod writes;
 
+pub use options::with_time;
+
 use std::sync::LazyLock;
 
 use bytes::Bytes;

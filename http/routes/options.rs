@@ -4,6 +4,7 @@ use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD, Engine};
 use bytes::Bytes;
 use cartwheel::message::client::QuorumOptions;
 use cartwheel::quorum::QuorumKind;
+use cartwheel::time::WallTime;
 use hyper::header::{ETAG, HeaderValue};
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -14,6 +15,9 @@ use crate::problem::Problem;
 use crate::ttl::Ttl;
 
 pub const CONTEXT: &str = "cartwheel-context";
+
+/// The cluster time in milliseconds since 1970: of a response, or the client's timestamp of a write.
+pub const TIME: &str = "cartwheel-time";
 
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -110,5 +114,20 @@ pub fn with_context(mut response: Response, context: &[u8]) -> Response {
     if let Ok(value) = HeaderValue::try_from(text) {
         response.headers_mut().insert(CONTEXT, value);
     }
+    response
+}
+
+/// The timestamp that the client has given to a write.
+pub fn time_of(call: &Call<'_>) -> Result<Option<WallTime>, Problem> {
+    let time = call.header(TIME)?.map(|text| text.parse().map(WallTime));
+    time.transpose().map_err(|_| {
+        Problem::bad_request(
+            "Cartwheel-Time is not a number of milliseconds: copy it from a response",
+        )
+    })
+}
+
+pub fn with_time(mut response: Response, WallTime(time_ms): WallTime) -> Response {
+    response.headers_mut().insert(TIME, time_ms.into());
     response
 }

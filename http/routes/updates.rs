@@ -79,7 +79,7 @@ async fn post(mut call: Call<'_>) -> Result<Response, Problem> {
         request: RequestId(rand::random()),
         attributes: None,
         options: query.options().for_write(),
-        issued: Some(issue(&call)),
+        issued: Some(issue(&call)?),
         ttl_ms: query.ttl_ms()?,
         condition: None,
         update: Some(update),

@@ -1,17 +1,20 @@
-//! Writes of the key-value API. The node acts as the client of decision 72: it stamps a write once, on arrival.
+//! Writes of the key-value API.
+//!
+//! A write without the header `Cartwheel-Time` is stamped on arrival: the node acts as the client of decision 72, but
+//! only while the real client waits.
 
 use bytes::Bytes;
 use cartwheel::coordination::KeyRequest;
 use cartwheel::limits::VALUE_LEN_CEILING;
 use cartwheel::message::Message;
-use cartwheel::message::client::{Delete, Put, RequestError};
+use cartwheel::message::client::{ClientReply, Delete, Put, RequestError};
 use cartwheel_wire::version::{Attributes, Issued, RequestId, Stamp, write_id};
 use hyper::{Method, StatusCode};
-use xxhash_rust::xxh3::xxh3_128;
+use xxhash_rust::xxh3::xxh3_128_with_seed;
 
 use super::conditions::{condition_and_context, described};
 use super::keys::KEY_PATH;
-use super::options::{CONTEXT, KeyQuery, with_context};
+use super::options::{CONTEXT, KeyQuery, TIME, time_of, with_context};
 use crate::body::Response;
 use crate::call::Call;
 use crate::problem::Problem;
@@ -29,8 +32,9 @@ pub fn routes() -> Vec<Route> {
             )
             .header(
                 IDEMPOTENCY_KEY,
-                "A unique text: requests with the same text, key, context and value are one write.",
+                "A unique text: requests with the same text, key, context, value and Cartwheel-Time are one write.",
             )
+            .header(TIME, "The write's timestamp, from the header Cartwheel-Time of a response of the last minute. In a last-writer-wins bucket, a delayed write then loses to later writes, with status 409.")
             .responds(
                 204,
                 "Acknowledged; the header Cartwheel-Context covers the write.",
@@ -70,7 +74,7 @@ async fn put(mut call: Call<'_>) -> Result<Response, Problem> {
         value: call.bytes(VALUE_LEN_CEILING as usize).await?,
         request: RequestId(rand::random()),
         options: query.options().for_write(),
-        issued: Some(issue(&call)),
+        issued: Some(issue(&call)?),
         ttl_ms: query.ttl_ms()?,
         condition,
         update: None,
@@ -96,7 +100,7 @@ async fn delete(call: Call<'_>) -> Result<Response, Problem> {
         context,
         request: RequestId(rand::random()),
         options: query.options().for_write(),
-        issued: Some(issue(&call)),
+        issued: Some(issue(&call)?),
         condition,
     };
     let given = given_id(&call)?;
@@ -124,39 +128,38 @@ pub fn check_headers(call: &Call<'_>) -> Result<(), Problem> {
     }
 }
 
-pub fn issue(call: &Call<'_>) -> Issued {
-    Issued {
-        stamp: Stamp::next(call.gateway.time(), Stamp::ZERO),
+pub fn issue(call: &Call<'_>) -> Result<Issued, Problem> {
+    let time = time_of(call)?.unwrap_or_else(|| call.gateway.time());
+    Ok(Issued {
+        stamp: Stamp::next(time, Stamp::ZERO),
         is_final: false,
-    }
+    })
 }
 
+/// The request id of an idempotency key. A new timestamp makes a new write, which replicas must not take for a retry.
 pub fn given_id(call: &Call<'_>) -> Result<Option<RequestId>, Problem> {
     let text = call
         .header(IDEMPOTENCY_KEY)?
         .filter(|text| !text.is_empty());
-    Ok(text.map(|text| RequestId::new(xxh3_128(text.as_bytes()))))
+    let seed = time_of(call)?.map_or(0, |time| time.0);
+    Ok(text.map(|text| RequestId::new(xxh3_128_with_seed(text.as_bytes(), seed))))
 }
 
-/// Sends a write, and sends it once more if it has lost to a later stamp. A node can't tell the first request with an
-/// idempotency key from a retry, so each counts as `repeated`.
+/// Sends a write, and sends it once more if the node's stamp has lost to a later stamp. A node can't tell the first
+/// request with an idempotency key from a retry, so each counts as `repeated`.
 pub async fn write(
     call: &Call<'_>,
     mut request: KeyRequest,
     repeated: bool,
     timeout_ms: u32,
 ) -> Result<Response, Problem> {
-    let send = async |request, repeated| {
-        call.gateway
-            .request(&call.caller, request, repeated, timeout_ms)
-            .await
-    };
-    let reply = match send(request.clone(), repeated).await {
+    let reply = match send(call, &request, repeated, timeout_ms).await? {
+        Err(error) if time_of(call)?.is_some() => return Err(of_client_stamp(error)),
         Err(RequestError::Outranked { context, .. }) => {
             make_final(&mut request, context);
-            send(request.clone(), true)
-                .await
-                .map_err(|error| Problem::from(error).in_doubt())?
+            let sent = send(call, &request, true, timeout_ms).await;
+            sent.and_then(|outcome| Ok(outcome?))
+                .map_err(Problem::in_doubt)?
         }
         outcome => outcome?,
     };
@@ -168,6 +171,43 @@ pub async fn write(
     let mut response = Response::default();
     *response.status_mut() = StatusCode::NO_CONTENT;
     Ok(with_context(response, &context))
+}
+
+/// Sends one round of a write, unless the client has left: the client may have written a later value since.
+///
+/// The round has its stamp before the check, so the stamp is older than any write that follows the client's timeout.
+async fn send(
+    call: &Call<'_>,
+    request: &KeyRequest,
+    repeated: bool,
+    timeout_ms: u32,
+) -> Result<Result<ClientReply, RequestError>, Problem> {
+    if call.socket.is_closed() {
+        return Err(Problem::new(
+            StatusCode::REQUEST_TIMEOUT,
+            "ClientLeft",
+            "the client has closed the connection: keep it open until the response",
+        ));
+    }
+    Ok(call
+        .gateway
+        .request(&call.caller, request.clone(), repeated, timeout_ms)
+        .await)
+}
+
+/// The error of a write that the client has stamped. Only the client may stamp it again, so a plain retry is futile.
+fn of_client_stamp(error: RequestError) -> Problem {
+    match error {
+        RequestError::Outranked { .. } => Problem::new(
+            StatusCode::CONFLICT,
+            "Outranked",
+            "a write with a later timestamp has won: to replace it, write again with the Cartwheel-Time of this response",
+        ),
+        RequestError::WrongStamp { .. } => {
+            Problem::new(StatusCode::BAD_REQUEST, "WrongStamp", error.to_string())
+        }
+        _ => error.into(),
+    }
 }
 
 fn make_final(request: &mut KeyRequest, outranking: Bytes) {

@@ -112,6 +112,19 @@ impl Cluster {
         assert!(kill.await.unwrap().success());
     }
 
+    /// Sends SIGSTOP, and waits until every thread of the node has stopped.
+    pub async fn freeze(&self, node: u16) {
+        self.signal(node, "STOP").await;
+        let threads = format!("/proc/{}/task", self.nodes.process_id(node.into()).unwrap());
+        for thread in std::fs::read_dir(threads).unwrap() {
+            let (status, began) = (thread.unwrap().path().join("status"), Instant::now());
+            while std::fs::read_to_string(&status).is_ok_and(|own| !own.contains("(stopped)")) {
+                assert!(began.elapsed() < START_WAIT, "node {node} does not stop");
+                sleep(Duration::from_millis(1)).await;
+            }
+        }
+    }
+
     /// Stops a node as Ctrl-C does, and gives its exit code.
     pub async fn interrupt(&mut self, node: u16) -> Option<i32> {
         self.signal(node, "INT").await;
