@@ -37,6 +37,7 @@ mod lost_nodes;
 mod permissions;
 mod ports;
 mod quick_start;
+mod readme;
 mod resized;
 mod resumed_import;
 mod salvage;
