@@ -63,6 +63,7 @@ test-fast: ## run the tests that need no RocksDB
 
 planted: setup ## check that a test catches each planted bug
 	cargo test $(TESTED) --test store planted
+	cargo test $(TESTED) --test process planted:: -- --ignored
 	cargo test $(TESTED) --test simulation_planted
 
 flips: setup ## flip bits on one node's disk, and check that the corruption does not spread: RUNS=200 FROM=0

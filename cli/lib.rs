@@ -43,6 +43,7 @@ mod whole_number;
 use std::ffi::OsString;
 use std::process::ExitCode;
 
+use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel_actors::extension::Extension;
 
 #[cfg(feature = "jemalloc")]
@@ -63,6 +64,9 @@ pub fn run(extensions: Vec<Extension>) -> ExitCode {
 
 /// Like [`run`], with the given command line, whose first word is the name of the program.
 pub fn run_with(words: impl IntoIterator<Item = OsString>, extensions: Vec<Extension>) -> ExitCode {
+    if let (true, Ok(name)) = (failpoints::ENABLED, std::env::var(failpoints::VARIABLE)) {
+        failpoints::plant(PlantedBug::of_name(&name));
+    }
     let arguments = arguments::Arguments::from_words(words);
     let format = arguments.output;
     match commands::run(arguments, extensions) {

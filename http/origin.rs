@@ -6,6 +6,7 @@
 use std::net::IpAddr;
 
 use cartwheel::config::host_of;
+use cartwheel::failpoints::{self, PlantedBug};
 use hyper::{HeaderMap, StatusCode};
 
 use crate::problem::Problem;
@@ -21,7 +22,7 @@ pub fn check(headers: &HeaderMap, hosts: Option<&[String]>) -> Result<(), Proble
             .is_none_or(|(_, origin)| origin != host),
         (None, None) => false,
     };
-    if is_foreign {
+    if is_foreign && !failpoints::is_planted(PlantedBug::ServeAnyOrigin) {
         return Err(Problem::new(
             StatusCode::FORBIDDEN,
             "ForeignOrigin",

@@ -6,6 +6,9 @@
 /// Whether this build has failpoints.
 pub const ENABLED: bool = cfg!(feature = "failpoints");
 
+/// The environment variable that names the bug of a server process. A build without failpoints ignores it.
+pub const VARIABLE: &str = "PLANTED_CARTWHEEL_BUG";
+
 /// A bug that can be planted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
@@ -230,11 +233,17 @@ pub enum PlantedBug {
     RemoveUnobservedAdds = 124,
     /// The versions of old origins are folded without their totals.
     LoseFoldedIncrements = 125,
+    /// A user who may read a bucket may also write it.
+    LetReadersWrite = 110,
+    /// A node accepts a peer's link without checking the name in the peer's certificate.
+    AcceptAnyCertificate = 111,
+    /// The HTTP API serves a page of another origin.
+    ServeAnyOrigin = 112,
 }
 
 impl PlantedBug {
     /// Every bug with its name.
-    pub const ALL: [(&'static str, Self); 110] = [
+    pub const ALL: [(&'static str, Self); 113] = [
         ("acknowledge-before-write", Self::AcknowledgeBeforeWrite),
         ("skip-the-overlay", Self::SkipTheOverlay),
         ("reuse-an-origin", Self::ReuseAnOrigin),
@@ -354,6 +363,9 @@ impl PlantedBug {
         ("decide-anywhere", Self::DecideAnywhere),
         ("remove-unobserved-adds", Self::RemoveUnobservedAdds),
         ("lose-folded-increments", Self::LoseFoldedIncrements),
+        ("let-readers-write", Self::LetReadersWrite),
+        ("accept-any-certificate", Self::AcceptAnyCertificate),
+        ("serve-any-origin", Self::ServeAnyOrigin),
     ];
 
     /// The bug with this name.
@@ -418,3 +430,7 @@ pub const fn repairs_reads() -> bool {
 pub const fn is_planted(_bug: PlantedBug) -> bool {
     false
 }
+
+/// No bug can be planted in a build without the feature.
+#[cfg(not(feature = "failpoints"))]
+pub const fn plant(_bug: Option<PlantedBug>) {}

@@ -6,6 +6,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::{Principal, node_of};
+use crate::failpoints::{self, PlantedBug};
 use crate::limits::BUCKET_NAME_LEN_MAX;
 use crate::message::client::{ALL_BUCKETS, Grant, RequestError, Role, UserDescription};
 use crate::message::{Kind, Permission};
@@ -124,6 +125,7 @@ impl Users {
             Permission::Join if user.is_none() => return Ok(()),
             Permission::Peer => return Err(RequestError::UnknownKind { kind: kind.0 }),
             Permission::Read => Role::Read,
+            Permission::Write if failpoints::is_planted(PlantedBug::LetReadersWrite) => Role::Read,
             Permission::Write => Role::Write,
             Permission::Admin | Permission::Join => Role::Admin,
         };

@@ -109,7 +109,9 @@ async fn errors_are_problem_documents_and_the_last_writer_wins() {
         ),
         ("PATCH /metrics", "Accept: */*", "405 WrongMethod"),
     ] {
-        assert_eq!(http(line, &[header], "").await.problem(), problem, "{line}");
+        let reply = http(line, &[header], "").await;
+        assert!(reply.status >= 400, "{line} with {header} was served");
+        assert_eq!(reply.problem(), problem, "{line}");
     }
 
     let json = ["Content-Type: application/json"];

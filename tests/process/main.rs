@@ -35,6 +35,7 @@ mod logins;
 mod lost_disk;
 mod lost_nodes;
 mod permissions;
+mod planted;
 mod ports;
 mod quick_start;
 mod readme;

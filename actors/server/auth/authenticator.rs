@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use cartwheel::auth::{PasswordHash, Principal, User, node_of};
+use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::message::Kind;
 use cartwheel::message::client::{Login, Password, RequestError};
 use cartwheel::node::NodeId;
@@ -107,7 +108,8 @@ impl Authenticator {
             _ if !self.is_on => Ok(()),
             Security::Plaintext => Err(RequestError::TlsRequired),
             Security::Encrypted { certificate }
-                if certificate.as_deref().and_then(node_of) == Some(peer) =>
+                if certificate.as_deref().and_then(node_of) == Some(peer)
+                    || failpoints::is_planted(PlantedBug::AcceptAnyCertificate) =>
             {
                 Ok(())
             }
