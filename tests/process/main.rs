@@ -26,6 +26,7 @@ mod frozen;
 mod full_disk;
 mod http;
 mod http_api;
+mod http_limits;
 mod http_stamps;
 mod idle_clients;
 mod init;

@@ -5,6 +5,9 @@ use std::net::IpAddr;
 use cartwheel::auth::Principal;
 use cartwheel::message::client::RequestError;
 
+/// The most characters of an error in the audit log. An error may quote an argument of any length.
+const OUTCOME_LEN_MAX: usize = 1024;
+
 #[derive(Clone, Debug)]
 pub struct Caller {
     pub(crate) principal: Principal,
@@ -21,10 +24,13 @@ impl Caller {
             None => self.audit(command, "done"),
             // The decoder's text may quote a password.
             Some(RequestError::Malformed { .. }) => self.audit(command, "failed: malformed"),
-            Some(error) => self.audit(
-                command,
-                &format!("failed: {error}").replace(char::is_control, " "),
-            ),
+            Some(error) => {
+                let outcome: String = format!("failed: {error}")
+                    .chars()
+                    .take(OUTCOME_LEN_MAX)
+                    .collect();
+                self.audit(command, &outcome.replace(char::is_control, " "));
+            }
         }
     }
 }
