@@ -160,7 +160,8 @@ impl Bucket {
     }
 
     fn check_name(&self) -> Result<(), BucketError> {
-        if !is_plain_name(&self.name) {
+        // HTTP clients remove the segments `.` and `..` from a URL.
+        if !is_plain_name(&self.name) || matches!(&*self.name, "." | "..") {
             let name = self.name.clone();
             return Err(BucketError::Name { name });
         }
@@ -239,8 +240,10 @@ fn check_range(name: &'static str, value: u32, limit: u32) -> Result<(), BucketE
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BucketError {
-    /// The name is empty, too long, or has invalid characters.
-    #[error("invalid bucket name {name:?}: use 1 to 64 letters, digits, '-', '_' or '.'")]
+    /// The name is empty, too long, `.` or `..`, or has invalid characters.
+    #[error(
+        "invalid bucket name {name:?}: use 1 to 64 letters, digits, '-', '_' or '.', and not \".\" or \"..\""
+    )]
     Name { name: String },
     /// The replication factor is zero, or too large for the cluster.
     #[error("n = {n} is outside 1 to {most}: the number of members, or 3 if there are fewer")]

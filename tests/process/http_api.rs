@@ -115,6 +115,9 @@ async fn errors_are_problem_documents_and_the_last_writer_wins() {
     }
 
     let json = ["Content-Type: application/json"];
+    for dots in [r#"{"name":"."}"#, r#"{"name":".."}"#] {
+        assert_eq!(http("POST /api/v1/buckets", &json, dots).await.status, 400);
+    }
     let created = http(
         "POST /api/v1/buckets",
         &json,
