@@ -30,7 +30,7 @@ pub enum Failure {
     #[error(transparent)]
     TlsFiles(#[from] crate::node::TlsFilesError),
     /// The directory of `--tls` is unusable.
-    #[error("--tls: {0}")]
+    #[error(transparent)]
     Tls(#[from] cartwheel_client::TlsError),
     #[error("can't make the certificate: {0}")]
     Certificate(#[from] rcgen::Error),
@@ -147,6 +147,7 @@ impl Failure {
                 let own = failure.advice().unwrap_or_default();
                 Some(format!("{advice} {own}").trim_end().to_owned())
             }
+            Self::Tls(_) => Some("Give --tls a directory with ca.crt, such as `admin` of `cluster init --tls`.".to_owned()),
             Self::Serve(error) => error.advice().map(str::to_owned),
             Self::Configuration(error) => error.advice().map(str::to_owned),
             Self::BucketDiffers { .. } => Some(
