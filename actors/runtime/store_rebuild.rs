@@ -167,12 +167,15 @@ impl StoreRebuild {
         in_state.count()
     }
 
-    /// The progress of the rebuild; `None` if the store serves all reads.
+    /// The progress of the rebuild; `None` if the store is marked complete, or has no slices. Until the mark, a slice
+    /// that is not missing may go missing again: a peer of a new cluster may reconnect with its first records.
     pub fn describe(&self) -> Option<RebuildStatus> {
-        let missing_slices = self.count(SliceState::Missing) as u64;
-        (missing_slices > 0).then(|| RebuildStatus {
-            missing_slices,
-            slices: self.ring.current().slices_of(self.node, self.node).len() as u64,
+        let slices = self
+            .is_rebuilding()
+            .then(|| self.ring.current().slices_of(self.node, self.node).len())?;
+        (slices > 0).then(|| RebuildStatus {
+            missing_slices: self.count(SliceState::Missing) as u64,
+            slices: slices as u64,
         })
     }
 

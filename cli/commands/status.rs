@@ -161,7 +161,7 @@ fn cells(member: &Member) -> [String; HEADINGS.len()] {
     let disk = status.and_then(|status| status.disk);
     let state = match status {
         None => "down",
-        Some(status) if status.rebuild.is_some() => "rebuilding",
+        Some(status) if status.rebuild.is_some_and(|own| own.missing_slices > 0) => "rebuilding",
         Some(_) => "up",
     };
     let or_dash = |cell: Option<String>| cell.unwrap_or_else(|| "-".to_owned());
@@ -208,7 +208,11 @@ fn rebuild_line(member: &Member) -> Option<String> {
     let RebuildStatus {
         missing_slices,
         slices,
-    } = member.status.as_ref()?.rebuild?;
+    } = member
+        .status
+        .as_ref()?
+        .rebuild
+        .filter(|rebuild| rebuild.missing_slices > 0)?;
     let node = member.node;
     Some(format!(
         "{node}: the rebuild lacks {missing_slices} of {slices} slices; `cartwheel jobs` shows its progress"

@@ -48,7 +48,7 @@ export function membersOf({ cluster, status, counters }) {
 function stateBadge({ isUp, membership, status }) {
   if (membership === "Removed") return badge("quiet", "removed");
   if (!isUp) return badge("bad", "down");
-  if (status?.rebuild) return badge("warn", "rebuilding");
+  if (status?.rebuild?.missing_slices) return badge("warn", "rebuilding");
   return membership === "Active" ? badge("good", "up") : badge("busy", membership.toLowerCase());
 }
 

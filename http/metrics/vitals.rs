@@ -34,7 +34,7 @@ impl NodePage<'_> {
         self.flag(
             "rebuilding",
             "1 while the store is rebuilt from the other owners.",
-            status.rebuild.is_some(),
+            status.lacks_slices(),
         );
         let (offset_ms, limit_ms) = status.clock.map_or((0.0, 0.0), |clock| {
             (

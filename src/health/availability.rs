@@ -41,7 +41,7 @@ fn serving(seen: &Observations<'_>) -> Vec<Serving> {
     let reached = statuses.filter(|status| !is_cut_off(seen, status));
     let serving = reached.map(|status| Serving {
         node: status.node,
-        reads: status.rebuild.is_none(),
+        reads: !status.lacks_slices(),
         writes: status
             .disk
             .is_none_or(|disk| disk.pressure() < DiskPressure::Full),

@@ -59,7 +59,9 @@ fn of_running(seen: &Observations<'_>, status: &StatusDescription) -> Vec<Cause>
     if !from.is_empty() {
         causes.push(Cause::Unreachable { node, from });
     }
-    if status.rebuild.is_some() {
+    // A new store that lacks nothing is complete once it has heard of all owners. If one is down, that is the cause.
+    let all_are_up = || seen.data_nodes().into_iter().all(|other| seen.is_up(other));
+    if status.lacks_slices() || status.rebuild.is_some() && all_are_up() {
         causes.push(Cause::Rebuilding { node });
     }
     if let Some(disk) = status

@@ -242,6 +242,23 @@ fn an_owner_that_is_being_rebuilt_counts_for_no_read() {
 }
 
 #[test]
+fn a_new_store_serves_reads_but_allows_no_stop_until_it_is_known_to_be_complete() {
+    let mut world = World::of(3);
+    world.statuses[0].rebuild = Some(RebuildStatus {
+        missing_slices: 0,
+        slices: 1,
+    });
+    assert_eq!(
+        world.health().causes,
+        [Cause::Rebuilding { node: NodeId(1) }]
+    );
+    assert!(!world.stop(2).is_safe);
+    let health = world.without(&[2]).health();
+    assert_eq!(health.verdict, Verdict::Degraded);
+    assert_eq!(health.causes, [Cause::Down { node: NodeId(2) }]);
+}
+
+#[test]
 fn a_paused_job_degrades() {
     let mut world = World::of(3);
     world.cluster.paused_jobs.push(JobKind::Gc);

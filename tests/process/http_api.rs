@@ -163,3 +163,27 @@ async fn a_stop_is_safe_only_while_the_other_nodes_are_up() {
         "node-1 is safe to stop\n"
     );
 }
+
+#[tokio::test]
+async fn no_stop_is_safe_before_the_stores_of_a_new_cluster_are_known_to_be_complete() {
+    let mut cluster = Cluster::planned();
+    for node in 1..=2 {
+        cluster.start_node(node);
+        cluster.serves(node).await;
+    }
+    let (endpoint, client) = (cluster.endpoint(1), cluster.client_of(1).await);
+    let health = async || run(&["health", "--endpoint", &endpoint]).await.stdout;
+    eventually(async || {
+        let health = health().await;
+        (health.starts_with("degraded") && !health.contains("rebuilt")).then_some(())
+    })
+    .await;
+    // Node 3 could connect with records and stop at once, and the others would refuse reads until its return.
+    let check = ["health", "--safe-to-stop", "3", "--endpoint", &endpoint];
+    assert_eq!(run(&check).await.code, Some(3));
+
+    cluster.start_node(3);
+    eventually(async || health().await.starts_with("healthy").then_some(())).await;
+    assert!(!client.repair().await.unwrap().is_rebuilding);
+    run(&check).await.ok();
+}

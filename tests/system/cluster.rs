@@ -220,7 +220,7 @@ pub async fn serves(node: u64) -> Outcome {
     until(async || {
         let rebuild = client_of(node).await?.status().await?.rebuild;
         ensure(
-            rebuild.is_none(),
+            rebuild.is_none_or(|rebuild| rebuild.missing_slices == 0),
             format!("node {node} rebuilds: {rebuild:?}"),
         )
     })

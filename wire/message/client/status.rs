@@ -35,7 +35,7 @@ pub struct StatusDescription {
     pub uptime_ms: u64,
     /// Restarts of all actors since the start.
     pub restarts: u64,
-    /// The progress of a rebuild; `None` if the store serves all reads.
+    /// The progress of a rebuild; `None` if the store is known to be complete.
     pub rebuild: Option<RebuildStatus>,
     /// One entry per shard.
     pub shards: Vec<ShardStatus>,
@@ -179,10 +179,19 @@ pub struct Located {
     pub owners: Vec<MemberDescription>,
 }
 
+impl StatusDescription {
+    /// Whether the node refuses some reads because its store is rebuilding.
+    pub fn lacks_slices(&self) -> bool {
+        self.rebuild
+            .is_some_and(|rebuild| rebuild.missing_slices > 0)
+    }
+}
+
 /// A rebuilding store: it refuses reads of a slice until it has copied the slice from other owners.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RebuildStatus {
+    /// Zero if the store serves all reads, but is not yet known to be complete.
     pub missing_slices: u64,
     /// The number of slices that the node owns.
     pub slices: u64,
