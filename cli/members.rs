@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cartwheel::message::client::MemberDescription;
+use cartwheel::message::client::{ClusterMember, MemberDescription, RingDescription};
 use cartwheel::node::NodeId;
 use cartwheel_client::{Client, Error};
 use futures::future::join_all;
@@ -52,7 +52,29 @@ pub async fn ask_each<T>(
     request: impl AsyncFn(Client) -> Result<T, Error>,
 ) -> Result<Vec<NodeReply<T>>, Failure> {
     let ring = target.connect().await?.ring().await?;
-    let replies = ask(target, ring.members, request)
+    Ok(replies_of(target, ring.members, request).await)
+}
+
+/// Like [`ask_each`], but also asks the nodes that are joining, which the ring does not list yet.
+pub async fn ask_each_and_joining<T>(
+    target: &Target,
+    request: impl AsyncFn(Client) -> Result<T, Error>,
+) -> Result<Vec<NodeReply<T>>, Failure> {
+    let client = target.connect().await?;
+    let (ring, cluster) = (client.ring().await?, client.cluster().await?);
+    let is_in_ring = |node| ring.members.iter().any(|own| own.node == node);
+    let listed = cluster.members.iter();
+    let listed = listed.filter(|member| is_in_ring(member.node) || !member.is_gone());
+    let members = listed.map(|member| described(member, &ring)).collect();
+    Ok(replies_of(target, members, request).await)
+}
+
+async fn replies_of<T>(
+    target: &Target,
+    members: Vec<MemberDescription>,
+    request: impl AsyncFn(Client) -> Result<T, Error>,
+) -> Vec<NodeReply<T>> {
+    let replies = ask(target, members, request)
         .await
         .into_iter()
         .map(Reply::into_parts);
@@ -62,7 +84,7 @@ pub async fn ask_each<T>(
         reply,
         error,
     });
-    Ok(replies.collect())
+    replies.collect()
 }
 
 /// Sends a request to each of these members.
@@ -80,4 +102,15 @@ pub async fn ask<T>(
         Reply { member, outcome }
     });
     join_all(asked).await
+}
+
+/// Uses the member's address from the ring, as other commands do, unless the node has not joined the ring yet.
+pub fn described(member: &ClusterMember, ring: &RingDescription) -> MemberDescription {
+    let owner = ring.members.iter().find(|own| own.node == member.node);
+    owner.cloned().unwrap_or_else(|| MemberDescription {
+        node: member.node,
+        client: member.client.clone(),
+        bridge: member.bridge.clone(),
+        zone: member.zone.clone(),
+    })
 }

@@ -5,14 +5,14 @@ use std::time::{Duration, Instant};
 use cartwheel::bucket::Bucket;
 use cartwheel::health::{Health, Observations, StopVerdict};
 use cartwheel::message::client::{
-    ClusterDescription, ClusterMember, MemberDescription, RingDescription, StatusDescription,
+    ClusterDescription, MemberDescription, RingDescription, StatusDescription,
 };
 use cartwheel::node::NodeId;
 use cartwheel_client::{Client, Error};
 
 use crate::arguments::Target;
 use crate::failure::Failure;
-use crate::members::{self, Reply};
+use crate::members::{self, Reply, described};
 use crate::usage_error::UsageError;
 
 /// The cluster as one node describes it, with the reply of each member.
@@ -92,17 +92,6 @@ pub async fn ask(
     let request = async |client: Client| sample(&client, window).await;
     let replies = members::ask(target, present, request).await;
     replies.into_iter().map(Surveyed::from).collect()
-}
-
-/// Uses the member's address from the ring, as other commands do, unless the node has not joined the ring yet.
-fn described(member: &ClusterMember, ring: &RingDescription) -> MemberDescription {
-    let owner = ring.members.iter().find(|own| own.node == member.node);
-    owner.cloned().unwrap_or_else(|| MemberDescription {
-        node: member.node,
-        client: member.client.clone(),
-        bridge: member.bridge.clone(),
-        zone: member.zone.clone(),
-    })
 }
 
 async fn sample(client: &Client, window: Option<Duration>) -> Result<Sample, Error> {

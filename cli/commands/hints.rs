@@ -38,7 +38,7 @@ impl Hints {
         connection::block_on(async {
             loop {
                 let request = async |client: cartwheel_client::Client| client.hints().await;
-                let members = members::ask_each(target, request).await?;
+                let members = members::ask_each_and_joining(target, request).await?;
                 if self.watch && format != Some(Format::Json) && io::stdout().is_terminal() {
                     output::raw(CLEAR)?;
                 }

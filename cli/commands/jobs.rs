@@ -89,7 +89,8 @@ impl Jobs {
                 target.connect().await?.change_jobs(kind, change).await?;
             }
             let mut members =
-                members::ask_each(target, async |client: Client| client.jobs().await).await?;
+                members::ask_each_and_joining(target, async |client: Client| client.jobs().await)
+                    .await?;
             for node in members.iter_mut().flat_map(|member| &mut member.reply) {
                 node.jobs
                     .retain(|job| change.is_none_or(|(kind, _)| job.kind == kind));

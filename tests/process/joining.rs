@@ -61,6 +61,12 @@ async fn a_new_node_takes_requests_and_may_come_back_at_another_address() {
     assert_eq!(run(&get).await.ok().trim_end(), "v");
 
     cluster.kill(4).await;
+    for command in ["jobs", "hints"] {
+        let shown = run(&[command, "--endpoint", &cluster.endpoint(1)])
+            .await
+            .ok();
+        assert!(shown.contains("node-4: "), "{shown}");
+    }
     let moved = cluster.bridge(5);
     cluster.start_new_node(Some(&moved));
     cluster.serves(4).await;
