@@ -10,11 +10,11 @@ use cartwheel::store::{
 };
 use itertools::{Either, Itertools};
 use rocksdb::properties::{
-    BACKGROUND_ERRORS, NUM_DELETES_ACTIVE_MEM_TABLE, NUM_DELETES_IMM_MEM_TABLES,
-    NUM_ENTRIES_ACTIVE_MEM_TABLE, NUM_ENTRIES_IMM_MEM_TABLES, NUM_RUNNING_COMPACTIONS, PropName,
+    
+    PropName,
 };
 use rocksdb::{
-    ColumnFamily, DB, DBPinnableSlice, Direction, ErrorKind, FlushOptions, IteratorMode, Options,
+    ColumnFamily, DB, DBPinnableSlice, Direction, ErrorKind, Options,
     ReadOptions, WriteBatch, WriteOptions,
 };
 

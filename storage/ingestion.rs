@@ -6,11 +6,9 @@
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use cartwheel::key::PartitionId;
-use cartwheel::store::{Bulk, Family, StoreError, StoreOperation, Table};
+use cartwheel::store::{Bulk, Table};
 use rocksdb::{ColumnFamily, DB, IngestExternalFileOptions, SstFileWriter};
 
 use crate::tuning;

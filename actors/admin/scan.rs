@@ -1,12 +1,16 @@
 //! Scans of ordered buckets: reads this node's index, and assembles pages for clients.
 
-use std::time::Duration;
+use std::time::{Duration};
 
 use cartwheel::listing::{IndexWalk, ScanPage};
-use futures::StreamExt;
-use futures::stream::FuturesUnordered;
+use futures::{StreamExt};
+use futures::stream::{FuturesUnordered};
+use cartwheel::message::replica::{ReplicaScan, ReplicaScanned};
+use cartwheel::message::client::{RequestError, Scan, Scanned};
+use cartwheel::store::{SliceId};
 
-use super::list::ListAdmin;
+use super::list::{ListAdmin};
+use crate::bridge::{CallError, Router};
 
 impl ListAdmin {
     pub(super) fn scan_routes(&self, router: &mut Router) {

@@ -1,11 +1,8 @@
 //! What authorization and the audit log need to know of an encoded request.
 
-use std::fmt::Debug;
+use std::fmt::{Debug};
 
-use crate::message::client::{
-    BucketCreate, JobsChange, LayoutCommit, LayoutStage, List, Locate, MemberChange, RequestError,
-    Tombstone, UserChange,
-};
+use crate::message::client::{BucketCreate, JobsChange, LayoutCommit, LayoutStage, List, Locate, MemberChange, RequestError, Tombstone, UserChange, BucketChange, Scan};
 use crate::message::{Access, Kind, Message, decode};
 
 /// The most characters of a command in the audit log: enough for a user with the most grants.

@@ -21,11 +21,11 @@ use super::reply::ReplicaError;
 use super::summary::Summary;
 use crate::entropy::Entropy;
 use crate::failpoints::{self, PlantedBug};
-use crate::gc::{ClockChange, Clocks, SliceClock};
+use crate::gc::{Clocks, SliceClock};
 use crate::hints::HintQuota;
 use crate::limits::UNWRITTEN_BYTES_MAX;
 use crate::merkle::{Forest, Replaced};
-use crate::node::{NodeId, OperationId, ShardId};
+use crate::node::{NodeId, ShardId};
 use crate::store::{
     Batch, Bulk, DirtySlice, Durability, Family, SliceId, StoreError, StoredKey, Submission,
     Ticket, index,

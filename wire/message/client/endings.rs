@@ -1,11 +1,7 @@
 //! Possible errors of each kind of request.
 
-use super::{
-    BucketChange, BucketCreate, Delete, DeleteBatch, Get, GetBatch, JobsChange, LayoutCancel,
-    LayoutCommit, LayoutPlan, LayoutStage, List, Locate, MemberChange, Put, PutBatch, RequestError,
-    Scan, Tombstone, UserChange,
-};
-use crate::message::hello::Hello;
+use super::{BucketChange, BucketCreate, Delete, DeleteBatch, Get, GetBatch, JobsChange, LayoutCancel, LayoutCommit, LayoutPlan, LayoutStage, List, Locate, MemberChange, Put, PutBatch, RequestError, Scan, Tombstone, UserChange, SliceLeaves, SliceRead, SliceWrite};
+use crate::message::hello::{Hello};
 use crate::message::{Kind, Message};
 
 impl RequestError {
