@@ -66,6 +66,8 @@ pub enum Failure {
     NeverServed { node: String, waited: Duration },
     #[error("all nodes have ended")]
     AllEnded,
+    #[error(transparent)]
+    Backup(#[from] crate::backup::BackupError),
     /// Standard output is closed or broken.
     #[error("can't write to standard output: {0}")]
     Output(#[from] io::Error),

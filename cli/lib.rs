@@ -14,6 +14,7 @@ const _: () = assert!(
 
 mod advice;
 mod arguments;
+mod backup;
 mod bench;
 mod certificates;
 mod commands;

@@ -1,5 +1,6 @@
 //! Requests for the node itself: status, counters, buckets, ring, lists of keys.
 
+mod backup;
 mod bucket_sizes;
 mod cancel;
 mod commit;
@@ -16,6 +17,7 @@ mod scan;
 mod status;
 mod users;
 
+pub use backup::BackupAdmin;
 pub use founding::routes as founding_routes;
 pub use layout::LayoutAdmin;
 pub use list::{ListAdmin, list_page};

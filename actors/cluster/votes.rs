@@ -3,7 +3,7 @@
 use actix::fut::wrap_future;
 use actix::{Context, Handler, Message, ResponseActFuture};
 use bytes::Bytes;
-use cartwheel::cluster::{EpochVote, Voter};
+use cartwheel::cluster::{EpochVote, VOTE_KEY, Voter};
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::layout::paxos::{Ballot, Promise, Refused, Unsaved};
 use cartwheel::layout::{Epoch, LayoutState, Revision};
@@ -17,9 +17,6 @@ use super::ring::{Follow, RingActor, Saved};
 use crate::bridge::{Call, Router};
 use crate::runtime::read_metadata;
 
-/// The key of the vote in the metadata column family.
-const KEY: &[u8] = b"vote";
-
 type Voted<T> = Result<T, Refused>;
 
 impl RingActor {
@@ -30,7 +27,7 @@ impl RingActor {
     }
 
     pub(super) fn stored_vote(&self) -> Result<EpochVote, StoreError> {
-        let vote = read_metadata(&*self.store, KEY, "vote", |vote| decode(Kind(0), vote))?;
+        let vote = read_metadata(&*self.store, VOTE_KEY, "vote", |vote| decode(Kind(0), vote))?;
         Ok(vote.unwrap_or_default())
     }
 
@@ -56,7 +53,7 @@ impl RingActor {
         if !failpoints::is_planted(PlantedBug::CommitTwice) {
             self.vote = (after, unsaved.vote().clone());
         }
-        let saved = self.save(Bytes::from_static(KEY), encode(&self.vote));
+        let saved = self.save(Bytes::from_static(VOTE_KEY), encode(&self.vote));
         Box::pin(async move { saved.await.map(|()| Ok(unsaved.saved().1)) })
     }
 }

@@ -10,7 +10,8 @@ use cartwheel::message::{Path, TABLE};
 use super::NodeOptions;
 use super::parts::Mailboxes;
 use crate::admin::{
-    LayoutAdmin, ListAdmin, MetadataAdmin, StatusAdmin, UserAdmin, founding_routes, ring_routes,
+    BackupAdmin, LayoutAdmin, ListAdmin, MetadataAdmin, StatusAdmin, UserAdmin, founding_routes,
+    ring_routes,
 };
 use crate::background::NodeContext;
 use crate::bridge::{Links, MissingHandler, PeerIdentity, Peers, Router};
@@ -49,6 +50,7 @@ impl Routes<'_> {
             passwords: self.auth.passwords.clone(),
         }
         .routes(&mut router);
+        BackupAdmin(metadata.clone()).routes(&mut router);
         metadata.routes(&mut router);
         let lists = Arc::default();
         self.lists(&lists).routes(&mut router);

@@ -4,6 +4,7 @@ mod history;
 mod init;
 mod plan;
 mod progress;
+mod reidentify;
 mod transfer_bar;
 
 use std::fmt::Display;
@@ -42,6 +43,7 @@ pub struct Cluster {
 enum Command {
     /// Write the configuration files of a new cluster, with a random id and secret
     Init(init::Init),
+    Reidentify(reidentify::Reidentify),
     #[command(flatten)]
     Running(Action),
 }
@@ -186,6 +188,7 @@ impl Cluster {
     pub fn run(self, target: &Target, format: Option<Format>) -> Result<(), Failure> {
         let action = match self.command {
             Some(Command::Init(init)) => return init.run(format),
+            Some(Command::Reidentify(command)) => return command.run(format),
             Some(Command::Running(action)) => action,
             None => Action::Status,
         };

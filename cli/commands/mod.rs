@@ -1,5 +1,6 @@
 //! Commands, one per file: arguments, execution, output.
 
+mod backup;
 mod bench;
 mod bucket;
 mod cert;
@@ -21,6 +22,7 @@ mod list;
 mod put;
 mod rebuilds;
 mod repair;
+mod restore;
 mod ring;
 mod salvage;
 mod serve;
@@ -50,6 +52,8 @@ pub enum Command {
     Counter(OnCluster<counter::Counter>),
     Import(OnCluster<import::Import>),
     Export(OnCluster<export::Export>),
+    Backup(OnCluster<backup::Backup>),
+    Restore(OnCluster<restore::Restore>),
     Explain(OnCluster<explain::Explain>),
     Bucket(OnCluster<bucket::Bucket>),
     Health(OnCluster<health::Health>),
@@ -96,6 +100,8 @@ pub fn run(arguments: Arguments, extensions: Vec<Extension>) -> Result<(), Failu
         Command::Counter(on) => with_rebuilds(on.command.run(&on.target), &on.target),
         Command::Import(on) => on.command.run(&on.target, format),
         Command::Export(on) => with_rebuilds(on.command.run(&on.target, format), &on.target),
+        Command::Backup(on) => on.command.run(&on.target, format),
+        Command::Restore(on) => on.command.run(&on.target, format),
         Command::Explain(on) => on.command.run(&on.target, format),
         Command::Bucket(on) => on.command.run(&on.target, format),
         Command::Health(on) => on.command.run(&on.target, format),

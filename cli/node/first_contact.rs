@@ -81,6 +81,19 @@ impl FirstContact {
         has("client") && has("bridge") && !has("seed") && !knows_cluster
     }
 
+    /// Removes the saved reply of a seed from a data directory.
+    pub fn forget(data_dir: &Path) -> Result<(), Failure> {
+        let (action, path) = ("remove", data_dir.join(FILE));
+        match std::fs::remove_file(&path) {
+            Err(cause) if cause.kind() != std::io::ErrorKind::NotFound => Err(Failure::File {
+                action,
+                path,
+                cause,
+            }),
+            _ => Ok(()),
+        }
+    }
+
     /// Refuses settings that differ from the seed's settings, before a new store records the wrong values.
     pub fn check(&self, Config { cluster, ring, .. }: &Config) -> Result<(), ServeError> {
         let founding = &self.founding;

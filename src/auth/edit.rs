@@ -7,7 +7,7 @@ use crate::bucket::is_plain_name;
 use crate::layout::Epoch;
 use crate::limits::{GRANTS_MAX, PASSWORD_LEN_MAX, PASSWORD_LEN_MIN, USERS_MAX};
 use crate::message::client::{
-    ALL_BUCKETS, Grant, Password, RequestError, Role, UserChange, UserEdit,
+    ALL_BUCKETS, ExportedUser, Grant, Password, RequestError, Role, UserChange, UserEdit,
 };
 
 /// A change with the hash of its password, if it sets one.
@@ -54,6 +54,43 @@ impl Users {
             }
             (UserEdit::Delete, _) => Ok(None),
         }
+    }
+
+    /// The users with their password hashes, for a backup.
+    pub fn export(&self) -> Vec<ExportedUser> {
+        let export = |(name, user): (&String, &User)| ExportedUser {
+            name: name.clone(),
+            password: user.password.clone(),
+            grants: user.grants(),
+        };
+        self.0.iter().map(export).collect()
+    }
+
+    /// Adds the users of a backup in the metadata revision `since`. A user who exists keeps password and roles, so that
+    /// a restore can't lock out its operator.
+    pub fn import(&mut self, users: &[ExportedUser], since: u32) -> Result<(), RequestError> {
+        for ExportedUser {
+            name,
+            password,
+            grants,
+        } in users
+        {
+            let change = UserEdit::Add {
+                password: None,
+                grants: grants.clone(),
+            };
+            self.check(&UserChange {
+                name: name.clone(),
+                change,
+            })?;
+            let user = User {
+                password: password.clone(),
+                since,
+                roles: roles(grants),
+            };
+            self.0.entry(name.clone()).or_insert(user);
+        }
+        self.check_limits()
     }
 
     fn is_last_certificate_admin(&self, name: &str) -> bool {

@@ -10,7 +10,9 @@ mod users;
 pub use edit::HashedChange;
 pub use principal::{Principal, node_of};
 pub use request::{audited, bucket_of};
-pub use users::{PasswordHash, User, Users};
+pub use users::{User, Users};
+
+pub use crate::message::client::PasswordHash;
 
 #[cfg(test)]
 mod tests;

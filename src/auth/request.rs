@@ -2,7 +2,7 @@
 
 use std::fmt::{Debug};
 
-use crate::message::client::{BucketCreate, JobsChange, LayoutCommit, LayoutStage, List, Locate, MemberChange, RequestError, Tombstone, UserChange, BucketChange, Scan};
+use crate::message::client::{BucketCreate, JobsChange, LayoutCommit, LayoutStage, List, Locate, MemberChange, RequestError, Tombstone, UserChange, BucketChange, Scan, RestoreBegin};
 use crate::message::{Access, Kind, Message, decode};
 
 /// The most characters of a command in the audit log: enough for a user with the most grants.
@@ -35,6 +35,7 @@ pub fn audited(kind: Kind, body: &[u8]) -> Option<String> {
         LayoutCommit::KIND => shown::<LayoutCommit>(body),
         LayoutStage::KIND => shown::<LayoutStage>(body),
         MemberChange::KIND => shown::<MemberChange>(body),
+        RestoreBegin::KIND => shown::<RestoreBegin>(body),
         UserChange::KIND => shown::<UserChange>(body),
         _ => None,
     };

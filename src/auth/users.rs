@@ -1,26 +1,16 @@
 //! The users of a cluster, as its metadata stores them.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
 use super::{Principal, node_of};
 use crate::failpoints::{self, PlantedBug};
 use crate::limits::BUCKET_NAME_LEN_MAX;
-use crate::message::client::{ALL_BUCKETS, Grant, RequestError, Role, UserDescription};
+use crate::message::client::{
+    ALL_BUCKETS, Grant, PasswordHash, RequestError, Role, UserDescription,
+};
 use crate::message::{Kind, Permission};
-
-/// An argon2id hash with its salt and parameters, as a PHC string. `Debug` does not show it.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(transparent)]
-pub struct PasswordHash(pub String);
-
-impl fmt::Debug for PasswordHash {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.write_str("…")
-    }
-}
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct User {

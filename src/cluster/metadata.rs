@@ -18,7 +18,7 @@ pub enum NewBucket {
     /// No action is needed, since the bucket exists.
     Exists(Bucket),
     /// Paxos has to choose this layout, which contains the bucket.
-    Next(Epoch),
+    Next(Box<Epoch>),
 }
 
 impl NewBucket {
@@ -26,7 +26,7 @@ impl NewBucket {
     pub fn into_epoch(self) -> Option<Epoch> {
         match self {
             Self::Exists(_) => None,
-            Self::Next(epoch) => Some(epoch),
+            Self::Next(epoch) => Some(*epoch),
         }
     }
 }
@@ -53,7 +53,7 @@ impl Ring {
         }
         bucket.id = self.fresh_id(bucket.ordered, entropy);
         let next = epoch.revised(|metadata| metadata.buckets.push(bucket));
-        Ok(NewBucket::Next(next))
+        Ok(NewBucket::Next(Box::new(next)))
     }
 
     /// The layout with changed job settings; `None` if the settings would stay the same.
@@ -212,7 +212,7 @@ mod tests {
     fn created(ring: &Ring, bucket: Bucket) -> Ring {
         match ring.with_bucket(bucket, &mut Always(0)) {
             Ok(NewBucket::Next(epoch)) => {
-                ring.with_layout(Layout::new(ring.layout.state().next(epoch)))
+                ring.with_layout(Layout::new(ring.layout.state().next(*epoch)))
             }
             other => panic!("{other:?}"),
         }

@@ -7,6 +7,9 @@ use crate::transfer::StoreState;
 /// The newest vote of a node, with the revision of the layout whose successor the node has voted on.
 pub type EpochVote = (Revision, Vote<Epoch>);
 
+/// The key of the vote in the column family of node metadata.
+pub const VOTE_KEY: &[u8] = b"vote";
+
 /// The state that a vote depends on.
 #[derive(Clone, Copy, Debug)]
 pub struct Voter<'a> {

@@ -18,4 +18,7 @@ pub struct Metadata {
     pub users: Users,
     /// The ids of deleted and truncated buckets, oldest first. Nodes discard the records of these buckets.
     pub deleted: Vec<BucketId>,
+    /// The id of the backup whose restore has begun and not ended.
+    #[serde(default)]
+    pub restoring: Option<String>,
 }

@@ -15,6 +15,7 @@
 //! A retried write may have several dots: the dots are aliases of one version, and a write that covers any alias
 //! replaces the version. [`DedupIds`] hold the ids of replaced writes, so that a late retry can't bring a value back.
 
+mod backup;
 mod context;
 mod dedup_ids;
 mod digest;

@@ -49,7 +49,12 @@ impl Cluster {
 
     /// Three nodes that are not started.
     pub fn planned() -> Self {
-        let (data, port) = (directory(), ports::block(NODES));
+        Self::planned_of(NODES)
+    }
+
+    /// Up to five founding members that are not started.
+    pub fn planned_of(founders: u16) -> Self {
+        let (data, port) = (directory(), ports::block(founders));
         let addresses = Box::new(move |node: u64| {
             let client = u64::from(port) + 10 * (node - 1);
             (
@@ -58,15 +63,26 @@ impl Cluster {
             )
         });
         let program = Path::new(env!("CARGO_BIN_EXE_cartwheel"));
-        let nodes = ProcessCluster::new(program, data.path(), port.into(), NODES.into(), addresses)
-            .unwrap();
+        let nodes = ProcessCluster::new(
+            program,
+            data.path(),
+            port.into(),
+            founders.into(),
+            addresses,
+        )
+        .unwrap();
         Self { nodes, data }
+    }
+
+    /// Configures a fourth node, which is no founding member.
+    pub fn plan_new_node(&self) {
+        self.nodes.configure((NODES + 1).into()).unwrap();
     }
 
     /// Starts a fourth node, which is no founding member. It is told of its bridge if that is not the planned one.
     pub fn start_new_node(&mut self, bridge: Option<&str>) {
         let node = NODES + 1;
-        self.nodes.configure(node.into()).unwrap();
+        self.plan_new_node();
 
         let planned = self.bridge(node);
         let bridge = bridge.unwrap_or(&planned);
@@ -199,7 +215,9 @@ impl Cluster {
 
     /// The addresses of all, as the command line takes them.
     pub fn endpoints(&self) -> String {
-        let endpoints: Vec<String> = (1..=NODES).map(|node| self.endpoint(node)).collect();
+        let endpoints: Vec<String> = (1..=self.nodes.founders)
+            .map(|node| self.nodes.endpoint(node))
+            .collect();
         endpoints.join(",")
     }
 

@@ -6,6 +6,8 @@
 #![allow(clippy::unwrap_used)]
 
 mod addresses;
+mod backup;
+mod backup_s3;
 mod bad_input;
 mod bench;
 mod blocked_extension;
@@ -40,6 +42,7 @@ mod planted;
 mod ports;
 mod quick_start;
 mod readme;
+mod reidentify;
 mod resized;
 mod resumed_import;
 mod salvage;

@@ -48,6 +48,10 @@ macro_rules! with_messages {
                 54 SliceRead => SlicePage: Anyone Cold Read Admin;
                 55 SliceLeaves => SliceSums: Client Cold Read Admin;
                 56 SliceWrite => SliceWritten: Client Cold Write Admin;
+                57 MetadataExport => ExportedMetadata: Client Cold Read Admin;
+                58 RestoreBegin => (): Client Cold Write Admin;
+                59 RestoreEnd => (): Client Cold Write Admin;
+                60 RecordMerge => (): Client Cold Write Admin;
                 62 BucketChange => Vec<BucketDescription>: Client Cold Write Admin;
                 63 BucketSizes => Vec<BucketSize>: Client Cold Read Monitor;
             }

@@ -68,6 +68,10 @@ impl<V> Default for Vote<V> {
 }
 
 impl<V: Value> Vote<V> {
+    pub(crate) fn values_mut(&mut self) -> impl Iterator<Item = &mut V> {
+        self.accepted.iter_mut().map(|accepted| &mut accepted.value)
+    }
+
     /// Whether the voter has promised a ballot newer than `ballot`.
     pub fn is_preempted(&self, ballot: Ballot) -> bool {
         self.promised > Some(ballot)

@@ -256,6 +256,7 @@ fn epoch() -> Epoch {
         history: vec![record()],
         metadata: Metadata {
             users: cartwheel::auth::Users::default(),
+            restoring: None,
             revision: 2,
             buckets: vec![Bucket::default_bucket(3)],
             jobs: JobSettings::default().changed(JobsChange {

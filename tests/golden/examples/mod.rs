@@ -1,6 +1,7 @@
 //! One exchange at least for every line of the table of kinds, and every variant of every enum
 //! that a message can carry: for golden bytes, and for round trips.
 
+mod backup;
 mod bucket;
 mod clock;
 mod data;
@@ -61,6 +62,7 @@ pub fn all() -> Vec<Example> {
     let mut all = hello::examples();
     all.extend(data::examples());
     all.extend(data_types::examples());
+    all.extend(backup::examples());
     all.extend(bucket::examples());
     all.extend(status::examples());
     all.extend(replica::examples());

@@ -27,6 +27,9 @@ use cartwheel::message::client::{
     StatusDescription, Tombstone, TombstoneDescription, TombstoneWait, Update, UserChange,
     UserDescription, UserEdit, UserList,
 };
+use cartwheel::message::client::{
+    ExportedMetadata, ExportedUser, MetadataExport, RecordMerge, RestoreBegin, RestoreEnd,
+};
 use cartwheel::message::hello::{Hello, PeerKind, RebuildState, VersionRange, Welcome};
 use cartwheel::message::{Kind, TABLE};
 use cartwheel::store::{DiskUsage, StoreAge};
@@ -117,6 +120,7 @@ fn structs() -> Vec<(&'static str, Shape)> {
 
 fn others() -> Vec<(&'static str, Shape)> {
     let mut shapes = shapes![
+ExportedMetadata, ExportedUser, MetadataExport, RecordMerge, RestoreBegin, RestoreEnd,
         SliceLeaves,
         SlicePage,
         SliceRead,

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use cartwheel::membership::MemberState;
 use cartwheel::message::client::MemberChange;
-use cartwheel_client::{BucketPolicy, Client, JobKind, JobState, NodeId, PutItem};
+use cartwheel_client::{BucketPolicy, Client, JobChange, JobKind, JobState, NodeId, PutItem};
 use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, links, millis, secs};
 
 const KEYS: u64 = 1500;
@@ -13,18 +13,18 @@ const VALUE: [u8; 16_000] = [7; 16_000];
 /// The times at which nodes 1 and 2 lose power.
 const CRASHES: [Duration; 2] = [secs(26), secs(34)];
 
-/// Node 2 joins node 1 over a slow link.
+/// Node 2 joins node 1 at 1.3 MB/s.
 pub fn simulation(seed: u64) -> Simulation {
     Simulation::from_seed(seed)
         .named("interrupted copies")
         .nodes(1)
         .joining(1)
         .configure(|config| {
-            config.ring.partitions = 1;
+            config.ring.partitions = 16;
             config.gossip.round_ms = 200;
         })
         .client("operator", operator)
-        .at(secs(19), Fault::SlowLinks(links(&[1], &[2]), millis(300)))
+        .at(secs(19), Fault::SlowLinks(links(&[1], &[2]), millis(50)))
         .at(CRASHES[0], Fault::Crash(vec![1]))
         .at(CRASHES[0] + secs(1), Fault::Restart(vec![1]))
         .at(CRASHES[1], Fault::Crash(vec![2]))
@@ -39,7 +39,7 @@ async fn operator(cluster: Cluster) -> ClientResult {
     ];
     let (old, new) = (old.unrecorded(), new.unrecorded());
     fill(old).await?;
-    cluster.until(secs(20)).await;
+    old.change_jobs(JobKind::Rebalance, JobChange::Throttle(1_300_000.try_into()?)).await?; cluster.until(secs(20)).await;
     old.change_member(MemberChange {
         node: NodeId(2),
         state: MemberState::Active,
@@ -50,7 +50,7 @@ async fn operator(cluster: Cluster) -> ClientResult {
     for time in [
         CRASHES[0] - millis(200),
         CRASHES[1] - millis(200),
-        CRASHES[1] + secs(4),
+        CRASHES[1] + secs(7),
     ] {
         cluster.until(time).await;
         let job = new.jobs().await?.jobs.remove(JobKind::Rebalance as usize);

@@ -2,12 +2,22 @@
 
 use super::{BucketChange, BucketCreate, Delete, DeleteBatch, Get, GetBatch, JobsChange, LayoutCancel, LayoutCommit, LayoutPlan, LayoutStage, List, Locate, MemberChange, Put, PutBatch, RequestError, Scan, Tombstone, UserChange, SliceLeaves, SliceRead, SliceWrite};
 use crate::message::hello::{Hello};
+use super::{RecordMerge, RestoreBegin, RestoreEnd};
 use crate::message::{Kind, Message};
 
 impl RequestError {
     /// Whether a client's request of this kind can end with this error. Few errors fail a whole batch. An item of a
     /// batch can fail with the errors of a single request, or with `AnswerTooLarge`.
     pub fn can_end(&self, kind: Kind) -> bool {
+        // `RestoreBegin` creates buckets and users. `RestoreEnd` changes the settings of a job.
+        match kind {
+            RestoreBegin::KIND => {
+                return self.can_end(BucketCreate::KIND) || self.can_end(UserChange::KIND);
+            }
+            RestoreEnd::KIND => return self.can_end(JobsChange::KIND),
+            RecordMerge::KIND if is_of_merges(self) => return true,
+            _ => {}
+        }
         match self {
             // A node of another version may not know the request's kind, or may not decode its body.
             Self::UnknownKind { .. } | Self::Malformed { .. } | Self::Other { .. } => true,
@@ -93,6 +103,14 @@ impl RequestError {
             | Self::CallLost { .. } => false,
         }
     }
+}
+
+fn is_of_merges(error: &RequestError) -> bool {
+    use RequestError::{KeyLength, NotServing, NotStored, UnknownBucket};
+    matches!(
+        error,
+        UnknownBucket { .. } | KeyLength { .. } | NotServing { .. } | NotStored { .. }
+    )
 }
 
 fn writes(kind: Kind) -> bool {

@@ -1,5 +1,6 @@
 //! Client requests and their replies. `docs/PROTOCOL.md` describes each for other languages.
 
+mod backup;
 mod bucket;
 mod cluster;
 mod counters;
@@ -19,6 +20,9 @@ mod status;
 mod tombstone;
 mod users;
 
+pub use backup::{
+    ExportedMetadata, ExportedUser, MetadataExport, RecordMerge, RestoreBegin, RestoreEnd,
+};
 pub use bucket::{
     BucketChange, BucketCreate, BucketDescription, BucketEdit, BucketList, BucketSize, BucketSizes,
     BucketUpdate,
@@ -49,5 +53,6 @@ pub use status::{
 };
 pub use tombstone::{Tombstone, TombstoneDescription, TombstoneWait};
 pub use users::{
-    ALL_BUCKETS, Grant, Login, Password, Role, UserChange, UserDescription, UserEdit, UserList,
+    ALL_BUCKETS, Grant, Login, Password, PasswordHash, Role, UserChange, UserDescription, UserEdit,
+    UserList,
 };

@@ -1,0 +1,146 @@
+//! The manifest of a backup: a line with the format and a checksum, and a line of JSON.
+
+use cartwheel::bucket::Bucket;
+use cartwheel::message::client::ExportedUser;
+use serde::{Deserialize, Serialize};
+use time::OffsetDateTime;
+use xxhash_rust::xxh3::xxh3_128;
+
+use super::slice_index::{Segment, SliceIndex};
+
+/// The start of the first line. The number changes with the format of manifests, segments or records.
+const FORMAT: &str = "cartwheel-backup-1";
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Manifest {
+    /// The start in UTC and a random suffix, so that ids sort by age.
+    pub id: String,
+    pub cluster: String,
+    pub partition_bits: u8,
+    /// False while the backup runs. Such a manifest only serves as the base of the next backup.
+    pub is_finished: bool,
+    /// Whether acknowledged writes may be missing, because too many nodes were unavailable.
+    pub is_best_effort: bool,
+    /// The time of the last save, in seconds since 1970.
+    pub saved: i64,
+    pub buckets: Vec<Bucket>,
+    pub users: Vec<ExportedUser>,
+    /// The slices, in order. A slice that is not listed is empty.
+    pub slices: Vec<SliceIndex>,
+}
+
+/// A backup, as commands print it.
+#[derive(Debug, Serialize)]
+pub struct Summary {
+    pub backup: String,
+    pub cluster: String,
+    pub state: &'static str,
+    pub buckets: usize,
+    pub users: usize,
+    pub files: usize,
+    /// The bytes of all segment files, including those that other backups share.
+    pub size: u64,
+}
+
+impl Manifest {
+    pub fn segments(&self) -> impl Iterator<Item = (&SliceIndex, &Segment)> {
+        let slices = self.slices.iter();
+        slices.flat_map(|index| index.segments.iter().map(move |segment| (index, segment)))
+    }
+
+    pub fn bytes(&self) -> u64 {
+        self.slices.iter().map(SliceIndex::bytes).sum()
+    }
+
+    /// Adds or replaces the index of a slice.
+    pub fn set(&mut self, index: SliceIndex) {
+        let is_empty = index == SliceIndex::empty(index.slice());
+        match self
+            .slices
+            .binary_search_by_key(&index.slice(), SliceIndex::slice)
+        {
+            Ok(at) => self.slices[at] = index,
+            Err(_) if is_empty => {}
+            Err(at) => self.slices.insert(at, index),
+        }
+    }
+
+    pub fn summary(&self) -> Summary {
+        Summary {
+            backup: self.id.clone(),
+            cluster: self.cluster.clone(),
+            state: match (self.is_finished, self.is_best_effort) {
+                (false, _) => "unfinished",
+                (true, true) => "best-effort",
+                (true, false) => "complete",
+            },
+            buckets: self.buckets.len(),
+            users: self.users.len(),
+            files: self.segments().count(),
+            size: self.bytes(),
+        }
+    }
+
+    pub fn encode(&self) -> serde_json::Result<Vec<u8>> {
+        let body = serde_json::to_string(self)? + "\n";
+        Ok(format!("{FORMAT} {}\n{body}", checksum(body.as_bytes())).into_bytes())
+    }
+
+    /// Decodes a manifest, or says how it is damaged.
+    pub fn decode(bytes: &[u8]) -> Result<Self, String> {
+        let text = str::from_utf8(bytes).map_err(|error| error.to_string())?;
+        let (head, body) = text.split_once('\n').unwrap_or_default();
+        let Some((FORMAT, stored)) = head.split_once(' ') else {
+            return Err(format!("its format is not {FORMAT}"));
+        };
+        if stored != checksum(body.as_bytes()) {
+            return Err("wrong checksum".to_owned());
+        }
+        let manifest: Self = serde_json::from_str(body).map_err(|error| error.to_string())?;
+        // A manifest must not lead a command to files outside its repository.
+        let is_inside = |file: &str| file.starts_with("segments/") && !file.contains("..");
+        if manifest.partition_bits > 16 || !manifest.segments().all(|(_, own)| is_inside(&own.file))
+        {
+            return Err("a partition count or a path is out of range".to_owned());
+        }
+        Ok(manifest)
+    }
+}
+
+pub fn checksum(bytes: &[u8]) -> String {
+    format!("{:032x}", xxh3_128(bytes))
+}
+
+/// The id of a backup that begins now.
+pub fn new_id(now: OffsetDateTime, random: u16) -> String {
+    let (year, month, day) = (now.year(), u8::from(now.month()), now.day());
+    let (hour, minute, second, milli) = now.to_hms_milli();
+    format!("{year}{month:02}{day:02}T{hour:02}{minute:02}{second:02}.{milli:03}Z-{random:04x}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_flipped_bit_and_every_truncation_is_refused() {
+        let manifest = Manifest {
+            id: new_id(OffsetDateTime::UNIX_EPOCH, 1),
+            cluster: "cluster".to_owned(),
+            partition_bits: 8,
+            is_finished: true,
+            is_best_effort: false,
+            saved: 0,
+            buckets: vec![Bucket::default_bucket(3)],
+            users: Vec::new(),
+            slices: Vec::new(),
+        };
+        let bytes = manifest.encode().unwrap();
+        assert_eq!(Manifest::decode(&bytes), Ok(manifest));
+        for at in 0..bytes.len() {
+            let mut flipped = bytes.clone();
+            flipped[at] ^= 1;
+            assert!(Manifest::decode(&flipped).is_err() && Manifest::decode(&bytes[..at]).is_err());
+        }
+    }
+}

@@ -1,0 +1,158 @@
+//! A restore, from the checks of backup and cluster to the end of the restore in the cluster metadata.
+
+use std::num::NonZeroU64;
+use std::time::{Duration, Instant};
+
+use cartwheel::bucket::Bucket;
+use cartwheel::merkle::Sum;
+use cartwheel::message::client::{MetadataExport, RestoreBegin, RestoreEnd, SliceLeaves};
+use cartwheel::store::SliceId;
+use futures::{StreamExt, TryStreamExt, stream};
+use tokio::time::sleep;
+
+use super::manifest::Manifest;
+use super::meter::{Meter, Totals};
+use super::nodes::Nodes;
+use super::slice_writer::SliceWriter;
+use super::{BackupError, Repository, verify};
+use crate::arguments::Target;
+use crate::failure::Failure;
+use crate::output;
+
+/// Segments that are written at a time. Three full segments fit into the byte budget of a client session.
+const SEGMENTS_AT_ONCE: usize = 3;
+
+const CHECKS_AT_ONCE: usize = 16;
+
+/// How long the nodes of a new cluster may take to serve, and to learn of the restore.
+const NODES_TIMEOUT: Duration = Duration::from_secs(15);
+const POLL: Duration = Duration::from_millis(100);
+
+pub struct RestoreOptions {
+    pub rate: Option<NonZeroU64>,
+    /// True to continue an unfinished restore of the same backup.
+    pub resumes: bool,
+}
+
+pub async fn restore(
+    target: &Target,
+    repository: &Repository,
+    manifest: &Manifest,
+    options: &RestoreOptions,
+) -> Result<Totals, Failure> {
+    if manifest.is_best_effort {
+        output::note(
+            "This is a best-effort backup: it may lack writes and deletes that were acknowledged.",
+        );
+    }
+    // The cluster is checked before the long verification for a quick refusal, and after it for a current answer.
+    checked_nodes(target, manifest, options).await?;
+    verify(repository, manifest, options.rate).await?;
+    let nodes = checked_nodes(target, manifest, options).await?;
+    begin(target, &nodes, manifest).await?;
+    let written = write_segments(&nodes, repository, manifest, options.rate).await;
+    let client = target.connect().await?;
+    if client.cluster().await?.view.epoch != nodes.ring.epoch {
+        return Err(BackupError::LayoutChanged.into());
+    }
+    let (totals, backup) = (written?, manifest.id.clone());
+    client.ask(&RestoreEnd { backup }).await?;
+    Ok(totals)
+}
+
+/// The nodes of a cluster that this backup may be restored into.
+async fn checked_nodes(
+    target: &Target,
+    manifest: &Manifest,
+    options: &RestoreOptions,
+) -> Result<Nodes, Failure> {
+    let (began, mut nodes) = (Instant::now(), Nodes::connect(target).await?);
+    if nodes.cluster == manifest.cluster {
+        return Err(BackupError::Original {
+            cluster: nodes.cluster,
+        }
+        .into());
+    }
+    while !nodes.down.is_empty() {
+        if began.elapsed() > NODES_TIMEOUT {
+            return Err(BackupError::MembersDown {
+                down: nodes.down_as_text(),
+            }
+            .into());
+        }
+        sleep(POLL).await;
+        nodes = Nodes::connect(target).await?;
+    }
+    let metadata = nodes.metadata().await?;
+    match metadata.restoring {
+        Some(backup) if backup == manifest.id && options.resumes => {}
+        Some(backup) => return Err(BackupError::Restoring { backup }.into()),
+        None => check_empty(&nodes, &metadata.buckets).await?,
+    }
+    Ok(nodes)
+}
+
+async fn check_empty(nodes: &Nodes, buckets: &[Bucket]) -> Result<(), Failure> {
+    let slices = nodes.slices(buckets).into_iter();
+    let replicas = slices.flat_map(|slice| nodes.owners_up(slice).map(move |owner| (slice, owner)));
+    let checks = replicas.map(|(SliceId { partition, n }, (node, client))| async move {
+        let partition = partition.0;
+        let sums = client.ask(&SliceLeaves { partition, n }).await?.sums;
+        match sums == vec![Some(Sum::EMPTY); sums.len()] {
+            true => Ok(()),
+            false => Err(BackupError::NotEmpty { node, partition }.into()),
+        }
+    });
+    stream::iter(checks)
+        .buffer_unordered(CHECKS_AT_ONCE)
+        .try_collect()
+        .await
+}
+
+/// Creates the buckets and users, and waits until every node knows the buckets and has paused tombstone GC.
+async fn begin(target: &Target, nodes: &Nodes, manifest: &Manifest) -> Result<(), Failure> {
+    let begin = RestoreBegin {
+        backup: manifest.id.clone(),
+        buckets: manifest.buckets.clone(),
+        users: manifest.users.clone(),
+    };
+    target.connect().await?.ask(&begin).await?;
+    let began = Instant::now();
+    for (node, client) in &nodes.up {
+        while client.ask(&MetadataExport {}).await?.restoring.is_none() {
+            if began.elapsed() > NODES_TIMEOUT {
+                let down = format!("{node} does not hear from the other members");
+                return Err(BackupError::MembersDown { down }.into());
+            }
+            sleep(POLL).await;
+        }
+    }
+    Ok(())
+}
+
+async fn write_segments(
+    nodes: &Nodes,
+    repository: &Repository,
+    manifest: &Manifest,
+    rate: Option<NonZeroU64>,
+) -> Result<Totals, BackupError> {
+    let meter = Meter::start("restore", manifest.segments().count(), rate);
+    let writer = SliceWriter {
+        nodes,
+        repository,
+        manifest,
+        meter,
+    };
+    let writes = manifest
+        .segments()
+        .map(|(index, segment)| writer.write(index.slice(), segment));
+    let (mut writes, mut totals) = (
+        stream::iter(writes).buffer_unordered(SEGMENTS_AT_ONCE),
+        Totals::default(),
+    );
+    while let Some(own) = writes.try_next().await? {
+        totals += own;
+        writer.meter.step();
+    }
+    Ok(totals)
+}

@@ -1,0 +1,173 @@
+//! The cluster metadata in a backup, and the metadata revisions that begin and end a restore (decision 80).
+
+use crate::bucket::{Bucket, is_plain_name};
+use crate::layout::{Epoch, Metadata};
+use crate::limits::{BUCKETS_MAX, N_MAX};
+use crate::message::client::{
+    ExportedMetadata, JobChange, JobKind, JobsChange, RequestError, RestoreBegin,
+};
+use crate::ring::Ring;
+
+impl Ring {
+    pub fn export_metadata(&self) -> ExportedMetadata {
+        let metadata = &self.layout.state().epoch.metadata;
+        ExportedMetadata {
+            revision: metadata.revision,
+            buckets: self.buckets().map(|bucket| Bucket::clone(bucket)).collect(),
+            users: metadata.users.export(),
+            restoring: metadata.restoring.clone(),
+        }
+    }
+
+    /// Whether a restore has begun and not ended.
+    pub fn is_restoring(&self) -> bool {
+        self.layout.state().epoch.metadata.restoring.is_some()
+    }
+
+    /// The layout with the buckets and users of a backup; `None` if the layout has them already.
+    ///
+    /// Tombstone GC is paused: it could close an origin of the backup, whose later records would then be discarded.
+    pub fn with_restore(&self, begin: &RestoreBegin) -> Result<Option<Epoch>, RequestError> {
+        let epoch = &self.layout.state().epoch;
+        let mut next = epoch.metadata.clone();
+        let refuse = |cause| Err(RequestError::LayoutRefused { cause });
+        match next.restoring.replace(begin.backup.clone()) {
+            _ if !is_plain_name(&begin.backup) => {
+                return refuse("the id of the backup is malformed".to_owned());
+            }
+            Some(other) if other != begin.backup => {
+                return refuse(format!(
+                    "the restore of the backup {other} is unfinished: resume it"
+                ));
+            }
+            _ => {}
+        }
+        let mut ring = self.clone();
+        for bucket in &begin.buckets {
+            // Every cluster has the bucket `default`, which the original may have updated or truncated.
+if let Some(own) = ring.bucket(&bucket.name).ok().filter(|own| own.name == "default" && ***own != *bucket) {
+    bucket.check(N_MAX.into()).map_err(|error| RequestError::BadBucket { cause: error.to_string() })?;
+    next.buckets.retain(|bucket| bucket.id != own.id);
+    next.deleted.retain(|id| *id != bucket.id);
+    next.deleted.extend(Some(own.id).filter(|id| *id != bucket.id));
+    next.buckets.push(bucket.clone());
+} else if ring.lacks(bucket)? {
+                ring.insert(bucket.clone());
+                next.buckets.push(bucket.clone());
+            }
+        }
+        next.users
+            .import(&begin.users, next.revision.saturating_add(1))?;
+        change_gc(&mut next, JobChange::Pause);
+        Ok((next != epoch.metadata).then(|| epoch.revised(|metadata| *metadata = next)))
+    }
+
+    /// The layout after the restore of this backup; `None` if that restore is not under way.
+    pub fn without_restore(&self, backup: &str) -> Option<Epoch> {
+        let epoch = &self.layout.state().epoch;
+        let end = |metadata: &mut Metadata| {
+            metadata.restoring = None;
+            change_gc(metadata, JobChange::Resume);
+        };
+        (epoch.metadata.restoring.as_deref() == Some(backup)).then(|| epoch.revised(end))
+    }
+
+    /// Whether a bucket of a backup has to be created. Refuses a bucket whose name or id another bucket has.
+    fn lacks(&self, bucket: &Bucket) -> Result<bool, RequestError> {
+        if let Some(known) = self.bucket(&bucket.name).ok().or(self.bucket_of(bucket.id)) {
+            let name = known.name.clone();
+            let is_same = **known == *bucket;
+            return is_same
+                .then_some(false)
+                .ok_or(RequestError::BucketExists { name });
+        }
+        let bad = |cause| RequestError::BadBucket { cause };
+        // The new cluster may have fewer members than n, as a cluster that has shrunk may.
+        bucket
+            .check(N_MAX.into())
+            .map_err(|error| bad(error.to_string()))?;
+        if self.buckets().count() >= BUCKETS_MAX {
+            return Err(bad(format!("limit of {BUCKETS_MAX} buckets reached")));
+        }
+        Ok(true)
+    }
+}
+
+fn change_gc(metadata: &mut Metadata, change: JobChange) {
+    let kind = JobKind::Gc;
+    metadata.jobs = metadata.jobs.changed(JobsChange { kind, change });
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::key::BucketId;
+    use crate::layout::{Layout, LayoutMember};
+    use crate::message::client::{ExportedUser, PasswordHash};
+    use crate::node::NodeId;
+
+    fn new_cluster() -> Ring {
+        let member = LayoutMember {
+            node: NodeId(1),
+            client: String::new(),
+            bridge: String::new(),
+        };
+        Ring::new(
+            Arc::new(Layout::first(vec![member], 2)),
+            [Bucket::default_bucket(3)],
+        )
+    }
+
+    fn after(ring: &Ring, next: Option<Epoch>) -> Ring {
+        ring.with_layout(Layout::new(ring.layout.state().next(next.unwrap())))
+    }
+
+    fn begin(backup: &str, id: u32) -> RestoreBegin {
+        let carts = Bucket {
+            id: BucketId(id),
+            name: "carts".to_owned(),
+            ..Bucket::default_bucket(5)
+        };
+        let user = |name: &str| ExportedUser {
+            name: name.to_owned(),
+            password: Some(PasswordHash("$argon2id$".to_owned())),
+            grants: Vec::new(),
+        };
+        RestoreBegin {
+            backup: backup.to_owned(),
+            buckets: vec![Bucket::default_bucket(3), carts],
+            users: vec![user("admin"), user("shop")],
+        }
+    }
+
+    #[test]
+    fn a_restore_keeps_bucket_ids_and_existing_users_and_pauses_gc_until_it_ends() {
+        let new = new_cluster();
+        let ring = after(&new, new.with_restore(&begin("one", 7)).unwrap());
+        assert_eq!(ring.bucket("carts").unwrap().id, BucketId(7));
+        assert_eq!(ring.users().get("admin"), new.users().get("admin"));
+        assert!(ring.users().get("shop").unwrap().password.is_some());
+        assert!(ring.job_settings().of(JobKind::Gc).is_paused);
+        assert_eq!(ring.with_restore(&begin("one", 7)), Ok(None));
+        assert_eq!(ring.without_restore("other"), None);
+        let ring = after(&ring, ring.without_restore("one"));
+        assert!(!ring.is_restoring() && !ring.job_settings().of(JobKind::Gc).is_paused);
+    }
+
+    #[test]
+    fn a_second_backup_and_a_bucket_with_another_id_are_refused() {
+        let new = new_cluster();
+        let ring = after(&new, new.with_restore(&begin("one", 7)).unwrap());
+        let refusal = |backup, id| ring.with_restore(&begin(backup, id)).unwrap_err();
+        assert!(matches!(
+            refusal("other", 7),
+            RequestError::LayoutRefused { .. }
+        ));
+        assert!(matches!(
+            refusal("one", 8),
+            RequestError::BucketExists { .. }
+        ));
+    }
+}

@@ -1,0 +1,61 @@
+//! Records in backups.
+
+use bytes::Bytes;
+
+use super::{Record, RecordError, Version};
+
+impl Record {
+    /// Whether an encoded record, whose checksum was verified before, has a live value.
+    pub fn is_live_unchecked(bytes: &Bytes) -> Result<bool, RecordError> {
+        Ok(Self::decode_unchecked(bytes)?.siblings() > 0)
+    }
+
+    /// One record for each live value, whose merge has all these values. The history of replaced values is dropped,
+    /// which is safe only in a cluster that has never had the replaced values.
+    pub fn split(&self) -> impl Iterator<Item = Self> {
+        self.live().map(|version: &Version| {
+            let mut part = Self::new();
+            version.dots().for_each(|dot| part.history.insert(dot));
+            part.versions.push(version.clone());
+            part
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::{ConflictRule, Dot, Extras, Origin, RequestId, Stamp, Value};
+    use super::*;
+
+    #[test]
+    fn the_parts_of_a_record_merge_into_its_siblings_in_any_order() {
+        let (mut whole, rule) = (Record::new(), ConflictRule::Siblings);
+        for counter in [1, 2, 5] {
+            let value = Value::Live {
+                bytes: Bytes::from("value"),
+                attributes: None,
+            };
+            let version = Version {
+                dot: Dot {
+                    origin: Origin(7),
+                    counter,
+                },
+                aliases: Vec::new(),
+                repeated: false,
+                request: RequestId::new(counter.into()),
+                stamp: Stamp::ZERO,
+                value,
+                extras: Extras::default(),
+            };
+            whole.write(version, rule);
+        }
+        let parts: Vec<_> = whole.split().map(|part| part.encode()).collect();
+        for order in [[0, 1, 2], [2, 1, 0], [1, 2, 0]] {
+            let mut merged = Record::new();
+            for at in order {
+                merged.merge(&Record::decode(&parts[at]).unwrap(), rule);
+            }
+            assert_eq!(merged.versions(), whole.versions());
+        }
+    }
+}
