@@ -9,13 +9,10 @@ use cartwheel::store::{
     Batch, BatchEntry, Bulk, Family, Peek, Range, RangeRead, StoreError, StoreOperation, StoredKey,
 };
 use itertools::{Either, Itertools};
-use rocksdb::properties::{
-    
-    PropName,
-};
+use rocksdb::properties::PropName;
 use rocksdb::{
-    ColumnFamily, DB, DBPinnableSlice, Direction, ErrorKind, Options,
-    ReadOptions, WriteBatch, WriteOptions,
+    ColumnFamily, DB, DBPinnableSlice, Direction, ErrorKind, Options, ReadOptions, WriteBatch,
+    WriteOptions,
 };
 
 use crate::directory::Lock;

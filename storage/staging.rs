@@ -35,7 +35,8 @@ pub(crate) fn run(engine: &Engine, requests: &Receiver<Request>) {
             }
         }
         for _ in (0..FLUSH_POLLS_MAX).take_while(|_| is_in_memtable(engine, &table)) {
-            thread::sleep(FLUSH_POLL);
+            // The bindings have no event for the end of a flush, and a flush that waits may never return.
+            thread::park_timeout(FLUSH_POLL);
         }
         staged(table);
     }

@@ -1,14 +1,14 @@
 //! Estimates of the sizes of buckets, from samples of this node's records.
 
-use std::collections::{BTreeMap};
+use std::collections::BTreeMap;
 
+use cartwheel::bucket::Bucket;
 use cartwheel::listing::{SizeSample, runs_of};
-use cartwheel::store::{Range, Family, SliceId};
-use cartwheel::bucket::{Bucket};
 use cartwheel::message::client::{BucketSize, RequestError};
-use cartwheel::ring::{Ring};
+use cartwheel::ring::Ring;
+use cartwheel::store::{Family, Range, SliceId};
 
-use super::list::{ListAdmin};
+use super::list::ListAdmin;
 
 /// The reads of all samples together, and the bounds for one bucket: a sample must be quick, also with many buckets.
 const READS_MAX: usize = 2048;

@@ -1,23 +1,23 @@
 //! Key listing: reads this node's keys, and assembles pages for clients.
 
-use std::sync::{Arc};
-use std::time::{Duration};
+use std::sync::Arc;
+use std::time::Duration;
 
-use actix::{Recipient};
-use cartwheel::counters::{OutcomeCounters};
-use cartwheel::key::{PartitionId, BucketId};
+use actix::Recipient;
+use cartwheel::counters::OutcomeCounters;
+use cartwheel::key::{BucketId, PartitionId};
 use cartwheel::listing::{Excerpt, Listing, ListingStep, NotListed, runs_of};
-use cartwheel::message::client::{List, Listed, RequestError, BucketSizes};
+use cartwheel::message::client::{BucketSizes, List, Listed, RequestError};
 use cartwheel::message::replica::{ReplicaList, ReplicaListed};
-use cartwheel::node::{NodeId};
-use cartwheel::ring::{Ring};
-use cartwheel::store::{SliceId, Range, RangeRead};
+use cartwheel::node::NodeId;
+use cartwheel::ring::Ring;
+use cartwheel::store::{Range, RangeRead, SliceId};
 use futures::stream::{FuturesUnordered, StreamExt};
 
 use crate::bridge::{CallError, Peers, Router};
-use crate::cluster::{KnownBuckets, SyncBuckets, ClusterClock};
+use crate::cluster::{ClusterClock, KnownBuckets, SyncBuckets};
 use crate::runtime::{Clock, SharedStats, Snapshot, StoreReader, StoreRebuild, post_to};
-use crate::shard::{ShardDispatcher};
+use crate::shard::ShardDispatcher;
 
 #[derive(Clone)]
 pub struct ListAdmin {

@@ -1,16 +1,19 @@
 //! Requests for the cluster metadata: buckets and job settings.
 
-use std::sync::{Arc};
-use std::time::{Duration};
+use std::sync::Arc;
+use std::time::Duration;
 
-use cartwheel::bucket::{Bucket};
-use cartwheel::layout::{Epoch};
-use cartwheel::message::client::{BucketCreate, BucketDescription, BucketList, Jobs, JobsChange, JobsDescription, RequestError, BucketChange};
-use cartwheel::message::layout::{LayoutPush};
-use cartwheel::ring::{Ring};
-use futures::future::{join_all};
+use cartwheel::bucket::Bucket;
+use cartwheel::layout::Epoch;
+use cartwheel::message::client::{
+    BucketChange, BucketCreate, BucketDescription, BucketList, Jobs, JobsChange, JobsDescription,
+    RequestError,
+};
+use cartwheel::message::layout::LayoutPush;
+use cartwheel::ring::Ring;
+use futures::future::join_all;
 
-use super::{LayoutAdmin};
+use super::LayoutAdmin;
 use crate::bridge::{CallError, Router};
 use crate::cluster::{LayoutSource, VOTE_TIMEOUT};
 

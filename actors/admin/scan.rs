@@ -1,15 +1,15 @@
 //! Scans of ordered buckets: reads this node's index, and assembles pages for clients.
 
-use std::time::{Duration};
+use std::time::Duration;
 
 use cartwheel::listing::{IndexWalk, ScanPage};
-use futures::{StreamExt};
-use futures::stream::{FuturesUnordered};
-use cartwheel::message::replica::{ReplicaScan, ReplicaScanned};
 use cartwheel::message::client::{RequestError, Scan, Scanned};
-use cartwheel::store::{SliceId};
+use cartwheel::message::replica::{ReplicaScan, ReplicaScanned};
+use cartwheel::store::SliceId;
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
 
-use super::list::{ListAdmin};
+use super::list::ListAdmin;
 use crate::bridge::{CallError, Router};
 
 impl ListAdmin {

@@ -1,17 +1,17 @@
 //! The part of the job `cleanup` that discards the records of deleted buckets (REPLICATION.md, section 10).
 
-use std::sync::{Arc};
-use std::time::{Duration};
+use std::sync::Arc;
+use std::time::Duration;
 
-use bytes::{Bytes};
-use cartwheel::replica::{Action, Delivery};
-use cartwheel::store::{Range, Family, HintKey, StoredKey, successor};
+use bytes::Bytes;
 use cartwheel::background::{Delivered, Paused, StepReport};
-use cartwheel::message::client::{JobKind};
-use cartwheel::ring::{Target};
+use cartwheel::message::client::JobKind;
+use cartwheel::replica::{Action, Delivery};
+use cartwheel::ring::Target;
+use cartwheel::store::{Family, HintKey, Range, StoredKey, successor};
 
-use super::context::{NodeContext};
-use super::streams::{page_bytes};
+use super::context::NodeContext;
+use super::streams::page_bytes;
 
 /// The time before a sweep, in which the writes in flight to a deleted bucket end. The scrub finds any later ones.
 const SWEEP_AFTER: Duration = Duration::from_secs(2);

@@ -1,18 +1,18 @@
 //! The part of the job `gc` that deletes expired versions, which an index by time finds (REPLICATION.md, section 13).
 
-use std::sync::{Arc};
-use std::time::{Duration};
+use std::sync::Arc;
+use std::time::Duration;
 
-use bytes::{Bytes};
-use cartwheel::replica::{Action};
-use cartwheel::store::{Range, index, Family, successor};
+use bytes::Bytes;
 use cartwheel::background::{Delivered, StepReport};
+use cartwheel::limits::RANGE_BYTES_MAX;
 use cartwheel::message::client::{JobKind, RequestError};
-use cartwheel::limits::{RANGE_BYTES_MAX};
-use cartwheel::time::{WallTime};
+use cartwheel::replica::Action;
+use cartwheel::store::{Family, Range, index, successor};
+use cartwheel::time::WallTime;
 
-use super::context::{NodeContext};
-use crate::cluster::{ClusterClock};
+use super::context::NodeContext;
+use crate::cluster::ClusterClock;
 
 const PASS_INTERVAL: Duration = Duration::from_secs(1);
 

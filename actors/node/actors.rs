@@ -1,19 +1,24 @@
 //! The start of a node's actors, in order.
 
-use std::sync::{Arc};
+use std::sync::Arc;
 
-use cartwheel::clock_offset::{ClockOffsets};
-use cartwheel::coordination::{CoordinatorOptions};
-use cartwheel::node::{ShardId};
-use tokio::sync::{oneshot};
+use cartwheel::clock_offset::ClockOffsets;
+use cartwheel::coordination::CoordinatorOptions;
+use cartwheel::node::ShardId;
+use tokio::sync::oneshot;
 
 use super::parts::{Mailboxes, NodeParts, ShardMailboxes};
 use super::{StartError, millis};
-use crate::background::{AntiEntropyActor, GcActor, HintStoreActor, JobActor, NodeContext, SchedulerActor, TransferActor, cleanup, scrub, expire, sweep_deleted_buckets};
-use crate::bridge::{LinkKeeper};
+use crate::background::{
+    AntiEntropyActor, GcActor, HintStoreActor, JobActor, NodeContext, SchedulerActor,
+    TransferActor, cleanup, expire, scrub, sweep_deleted_buckets,
+};
+use crate::bridge::LinkKeeper;
 use crate::cluster::{ClockWatch, GossipActor, GossipParts, LayoutSyncActor, Phases, RingActor};
 use crate::runtime::{Mailbox, RangeReader, SharedStats};
-use crate::shard::{CoordinatorActor, CoordinatorParts, ReplicaActor, ReplicaParts, ShardStats, StartNumbers};
+use crate::shard::{
+    CoordinatorActor, CoordinatorParts, ReplicaActor, ReplicaParts, ShardStats, StartNumbers,
+};
 
 impl NodeParts {
     /// Starts all actors except `ClockWatch`.

@@ -1,18 +1,18 @@
 //! The slices of a replica, for anti-entropy: Merkle trees, slice clocks and dirty slices.
 
-use std::sync::{Arc};
+use std::sync::Arc;
 
 use actix::{Context, Handler, Message};
-use cartwheel::gc::{SliceClock};
-use cartwheel::key::{shard_of};
-use cartwheel::merkle::{Sum, TreeNode, LEAVES};
-use cartwheel::message::client::{RequestError};
-use cartwheel::node::{ShardId};
+use cartwheel::gc::SliceClock;
+use cartwheel::key::shard_of;
+use cartwheel::merkle::{LEAVES, Sum, TreeNode};
+use cartwheel::message::client::RequestError;
+use cartwheel::node::ShardId;
 use cartwheel::store::{DirtySlice, SliceId};
-use cartwheel::version::{Origin};
+use cartwheel::version::Origin;
 
-use super::dispatcher::{ShardDispatcher};
-use super::replica::{ReplicaActor};
+use super::dispatcher::ShardDispatcher;
+use super::replica::ReplicaActor;
 
 /// Reads the hashes of tree nodes, in order; `None` for an unknown hash. A starting replica does not reply.
 #[derive(Message)]

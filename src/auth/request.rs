@@ -1,8 +1,11 @@
 //! What authorization and the audit log need to know of an encoded request.
 
-use std::fmt::{Debug};
+use std::fmt::Debug;
 
-use crate::message::client::{BucketCreate, JobsChange, LayoutCommit, LayoutStage, List, Locate, MemberChange, RequestError, Tombstone, UserChange, BucketChange, Scan, RestoreBegin};
+use crate::message::client::{
+    BucketChange, BucketCreate, JobsChange, LayoutCommit, LayoutStage, List, Locate, MemberChange,
+    RequestError, RestoreBegin, Scan, Tombstone, UserChange,
+};
 use crate::message::{Access, Kind, Message, decode};
 
 /// The most characters of a command in the audit log: enough for a user with the most grants.

@@ -1,16 +1,16 @@
 //! Changes of the cluster metadata: a layout with the next revision, and the same owners (decisions 53 and 75).
 
-use std::collections::{BTreeSet};
+use std::collections::BTreeSet;
 
-use crate::bucket::{Bucket};
-use crate::entropy::{Entropy};
+use crate::bucket::Bucket;
+use crate::entropy::Entropy;
 use crate::failpoints::{self, PlantedBug};
-use crate::key::{BucketId};
-use crate::layout::{Epoch};
-use crate::limits::{BUCKETS_MAX, BUCKET_NAME_LEN_MAX, DELETED_BUCKETS_MAX};
-use crate::message::client::{JobsChange, RequestError, BucketEdit};
-use crate::node::{NodeId};
-use crate::ring::{Ring};
+use crate::key::BucketId;
+use crate::layout::Epoch;
+use crate::limits::{BUCKET_NAME_LEN_MAX, BUCKETS_MAX, DELETED_BUCKETS_MAX};
+use crate::message::client::{BucketEdit, JobsChange, RequestError};
+use crate::node::NodeId;
+use crate::ring::Ring;
 
 /// The action that is needed to create a bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]

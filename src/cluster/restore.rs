@@ -45,13 +45,22 @@ impl Ring {
         let mut ring = self.clone();
         for bucket in &begin.buckets {
             // Every cluster has the bucket `default`, which the original may have updated or truncated.
-if let Some(own) = ring.bucket(&bucket.name).ok().filter(|own| own.name == "default" && ***own != *bucket) {
-    bucket.check(N_MAX.into()).map_err(|error| RequestError::BadBucket { cause: error.to_string() })?;
-    next.buckets.retain(|bucket| bucket.id != own.id);
-    next.deleted.retain(|id| *id != bucket.id);
-    next.deleted.extend(Some(own.id).filter(|id| *id != bucket.id));
-    next.buckets.push(bucket.clone());
-} else if ring.lacks(bucket)? {
+            if let Some(own) = ring
+                .bucket(&bucket.name)
+                .ok()
+                .filter(|own| own.name == "default" && ***own != *bucket)
+            {
+                bucket
+                    .check(N_MAX.into())
+                    .map_err(|error| RequestError::BadBucket {
+                        cause: error.to_string(),
+                    })?;
+                next.buckets.retain(|bucket| bucket.id != own.id);
+                next.deleted.retain(|id| *id != bucket.id);
+                next.deleted
+                    .extend(Some(own.id).filter(|id| *id != bucket.id));
+                next.buckets.push(bucket.clone());
+            } else if ring.lacks(bucket)? {
                 ring.insert(bucket.clone());
                 next.buckets.push(bucket.clone());
             }

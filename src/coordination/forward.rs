@@ -1,15 +1,15 @@
 //! Forwarding of a request for a key that this node does not own. An owner coordinates the request, or else a fallback.
 
-use super::effect::{Effect};
-use super::peers::{NoCredit};
+use super::effect::Effect;
+use super::peers::NoCredit;
 use super::request::{EncodedRequest, KeyRequest};
-use super::step::{Step};
+use super::step::Step;
+use crate::failure::PeerState;
 use crate::message::client::{ClientReply, RequestError};
-use crate::message::replica::{ForwardItem};
-use crate::node::{NodeId};
+use crate::message::replica::ForwardItem;
+use crate::node::NodeId;
 use crate::quorum::{Places, Tally};
-use crate::time::{Moment};
-use crate::failure::{PeerState};
+use crate::time::Moment;
 
 #[derive(Debug)]
 pub(super) struct Forwarding {

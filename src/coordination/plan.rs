@@ -1,15 +1,15 @@
 //! The plan of a request, and all checks that can refuse it before it has any effect.
 
-use super::machine::{Coordinator};
+use super::machine::Coordinator;
 use super::request::{ClientRequest, KeyRequest};
-use super::terms::{terms_of};
+use super::terms::terms_of;
 use crate::failpoints::{self, PlantedBug};
 use crate::limits::{ATTRIBUTES_LEN_MAX, OPERATION_BYTES_MAX, OPERATIONS_MAX};
 use crate::message::client::{Delete, Get, Put, QuorumOptions, RequestError, Update};
-use crate::node::{NodeId};
+use crate::node::NodeId;
 use crate::quorum::{Places, Quorum, QuorumKind, Zones};
-use crate::replica::{ClientWrite};
-use crate::ring::{Target};
+use crate::replica::ClientWrite;
+use crate::ring::Target;
 use crate::time::{Moment, WallTime};
 use crate::version::{ConflictRule, Context};
 

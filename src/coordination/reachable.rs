@@ -1,15 +1,15 @@
 //! Reachable replicas of a key: whether a request can reach its quorum, and which node coordinates the request if no
 //! owner is up.
 
-use super::machine::{Coordinator};
-use super::peers::{NoCredit};
-use super::plan::{Work};
+use super::machine::Coordinator;
+use super::peers::NoCredit;
+use super::plan::Work;
 use crate::failpoints::{self, PlantedBug};
-use crate::message::client::{RequestError};
-use crate::node::{NodeId};
+use crate::failure::PeerState;
+use crate::message::client::RequestError;
+use crate::node::NodeId;
 use crate::quorum::{PLACES_MAX, Places, Quorum};
-use crate::ring::{Target};
-use crate::failure::{PeerState};
+use crate::ring::Target;
 
 /// Counts of a key's replicas, by availability to this coordinator.
 #[derive(Clone, Copy, Debug, Default)]

@@ -1,15 +1,15 @@
 //! Builds the reply to a get from the merged record.
 
-use bytes::{Bytes};
+use bytes::Bytes;
 
-use super::step::{Step};
+use super::step::Step;
+use crate::bucket::ValueType;
 use crate::crdt::{counter, set};
-use crate::limits::{ANSWER_VALUES_LEN_MAX};
+use crate::limits::ANSWER_VALUES_LEN_MAX;
 use crate::message::client::{Got, RequestError, Sibling};
 use crate::replica::{Excerpt, siblings_of};
-use crate::version::{Record};
-use crate::bucket::{ValueType};
-use crate::time::{WallTime};
+use crate::time::WallTime;
+use crate::version::Record;
 
 pub(super) fn reply_of<C>(
     record: &Record,

@@ -1,12 +1,12 @@
 //! Client requests, as input of a coordinator.
 
-use bytes::{Bytes};
+use bytes::Bytes;
 
-use crate::message::client::{Delete, Get, Put, RequestError, Condition};
-use crate::message::replica::{Forward};
+use crate::message::client::{Condition, Delete, Get, Put, RequestError};
+use crate::message::replica::Forward;
 use crate::message::{Kind, Message, decode, encode};
-use crate::node::{NodeId};
-use crate::time::{Moment};
+use crate::node::NodeId;
+use crate::time::Moment;
 
 /// A request for one key.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,29 +1,29 @@
 //! One step of an operation: its common state, and the coordinator state that it borrows.
 
-use std::time::{Duration};
+use std::time::Duration;
 
-use bytes::{Bytes};
+use bytes::Bytes;
 
-use super::effect::{Effect};
-use super::{explaining};
-use super::hinting::{needs_a_hint};
-use super::latency::{ObservedP95};
-use super::options::{CoordinatorOptions};
+use super::effect::Effect;
+use super::explaining;
+use super::hinting::needs_a_hint;
+use super::latency::ObservedP95;
+use super::options::CoordinatorOptions;
 use super::peers::{NoCredit, Peers};
-use super::read_first::{NextWrite};
-use super::replica_set::{ReplicaSet};
-use crate::bucket::{BucketDurability};
-use crate::counters::{CoordinatorCounters};
+use super::read_first::NextWrite;
+use super::replica_set::ReplicaSet;
+use crate::bucket::BucketDurability;
+use crate::counters::CoordinatorCounters;
 use crate::failpoints::{self, PlantedBug};
-use crate::layout::{View};
-use crate::message::{Kind};
+use crate::layout::View;
+use crate::message::Kind;
 use crate::message::client::{ClientReply, Explain, ExplainStep, RequestError};
 use crate::message::replica::{Address, ReplicaGetItem, ReplicaPutItem};
 use crate::node::{NodeId, OperationId};
 use crate::quorum::{Places, Quorum, Tally};
 use crate::replica::{Action, Command, RecordReply, ReplicaError, ReplicaReply, Summary};
-use crate::ring::{Target};
-use crate::store::{Durability};
+use crate::ring::Target;
+use crate::store::Durability;
 use crate::time::{Moment, WallTime};
 use crate::version::{Context, ContextSecret};
 

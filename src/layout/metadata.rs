@@ -2,10 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::auth::{Users};
-use crate::background::{JobSettings};
-use crate::bucket::{Bucket};
-use crate::key::{BucketId};
+use crate::auth::Users;
+use crate::background::JobSettings;
+use crate::bucket::Bucket;
+use crate::key::BucketId;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Metadata {

@@ -1,15 +1,15 @@
 //! The reply of one owner: the keys of a bucket in a range of its store.
 
-use bytes::{Bytes};
+use bytes::Bytes;
 
 use crate::failpoints::{self, PlantedBug};
-use crate::key::{PartitionId};
-use crate::layout::{View};
+use crate::key::PartitionId;
+use crate::layout::View;
 use crate::limits::{RANGE_BYTES_MAX, RANGE_ENTRIES_MAX};
 use crate::message::replica::{ReplicaList, ReplicaListed};
 use crate::store::{Family, Range, RangeRead, SliceId, StoredKey, successor};
-use crate::version::{Record};
-use crate::time::{WallTime};
+use crate::time::WallTime;
+use crate::version::Record;
 
 /// A listing's request for keys, as executed by one owner.
 #[derive(Clone, Debug)]

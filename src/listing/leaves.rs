@@ -1,13 +1,13 @@
 //! The Merkle leaves in which a bucket may have records, so that a listing or a sample skips all other leaves.
 
-use bytes::{Bytes};
+use bytes::Bytes;
 
-use crate::key::{BucketId};
-use crate::merkle::{TreeNode};
+use crate::key::BucketId;
+use crate::merkle::TreeNode;
+use crate::merkle::node::LEAVES;
 use crate::store::{RangeRead, SliceId, StoredKey};
-use crate::time::{WallTime};
-use crate::version::{Record};
-use crate::merkle::node::{LEAVES};
+use crate::time::WallTime;
+use crate::version::Record;
 
 /// The key ranges of consecutive leaves with the bucket's bit, each with its number of leaves. `buckets` has the bits of
 /// each leaf.

@@ -2,20 +2,20 @@
 //!
 //! Keys are placed by hash, so every node has some keys of any range, and a page asks all nodes at once.
 
-use std::collections::{BTreeSet};
-use std::sync::{Arc};
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use bytes::{Bytes};
+use bytes::Bytes;
 
-use super::{CursorError};
-use super::index_walk::{after_prefix};
-use crate::bucket::{Bucket};
-use crate::limits::{LIST_LIMIT_MAX, KEY_LEN_CEILING};
+use super::CursorError;
+use super::index_walk::after_prefix;
+use crate::bucket::Bucket;
+use crate::limits::{KEY_LEN_CEILING, LIST_LIMIT_MAX};
 use crate::message::client::{RequestError, Scan, Scanned};
 use crate::message::replica::{ReplicaScan, ReplicaScanned};
-use crate::ring::{Ring};
-use crate::node::{NodeId};
-use crate::store::{SliceId};
+use crate::node::NodeId;
+use crate::ring::Ring;
+use crate::store::SliceId;
 
 /// The first byte of a cursor, which goes on with the bound of the next page.
 const CURSOR_TAG: u8 = b's';

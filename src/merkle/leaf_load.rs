@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::{Forest, LeafKey, };
+use super::{Forest, LeafKey};
 use crate::key::{PartitionId, shard_of};
 use crate::limits::LEAF_LOAD_BYTES_MAX;
 use crate::node::ShardId;

@@ -1,18 +1,18 @@
 //! Commands and effects of a replica.
 
-use std::sync::{Arc};
+use std::sync::Arc;
 
-use bytes::{Bytes};
+use bytes::Bytes;
 
 use super::reply::{RecordReply, ReplicaError};
-use super::summary::{Summary};
-use crate::gc::{SliceClock};
+use super::summary::Summary;
+use crate::gc::SliceClock;
 use crate::merkle::{LeafSum, Sum};
-use crate::message::client::{RequestError, Condition, Update};
+use crate::message::client::{Condition, RequestError, Update};
 use crate::node::{NodeId, OperationId};
 use crate::store::{Durability, StoredKey, Submission, Table, Ticket};
-use crate::time::{WallTime};
-use crate::version::{Attributes, ConflictRule, Context, Dot, Issued, RequestId, Stamp, Record};
+use crate::time::WallTime;
+use crate::version::{Attributes, ConflictRule, Context, Dot, Issued, Record, RequestId, Stamp};
 
 /// An action on one key. `A` is the handle of its sender.
 #[derive(Clone, Debug)]

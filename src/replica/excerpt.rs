@@ -1,10 +1,10 @@
 //! The part of a large record that fits into one reply.
 
-use std::collections::{BTreeMap};
+use std::collections::BTreeMap;
 
-use crate::message::client::{Sibling};
+use crate::message::client::Sibling;
+use crate::time::WallTime;
 use crate::version::{Context, History, Origin, Record, Value, Version};
-use crate::time::{WallTime};
 
 /// As many live values of a record as fit into one reply. The excerpt's context covers no omitted value, so a put with
 /// that context replaces only the values that the client has seen.

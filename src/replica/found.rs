@@ -1,10 +1,10 @@
 //! The result of looking up a key's record.
 
-use bytes::{Bytes};
+use bytes::Bytes;
 
+use crate::merkle::Replaced;
+use crate::time::WallTime;
 use crate::version::{ConflictRule, Record};
-use crate::merkle::{Replaced};
-use crate::time::{WallTime};
 
 /// Result of looking up a record.
 #[derive(Clone)]

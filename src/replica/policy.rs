@@ -24,7 +24,7 @@ use crate::entropy::Entropy;
 use crate::failpoints::{self, PlantedBug};
 use crate::gc::{Clocks, SliceClock};
 use crate::limits::{BURST_ANSWER_BYTES_MAX, CORRUPT_KEYS_MAX};
-use crate::merkle::{Forest, };
+use crate::merkle::Forest;
 use crate::message::client::RequestError;
 use crate::node::ShardId;
 use crate::store::{DiskUsage, StoredKey};

@@ -9,18 +9,18 @@
 //! A store that was restored from a backup can't detect the rollback by itself. Each store therefore saves its age
 //! before telling a peer, and each peer saves the ages of other stores in its own store state.
 
-use std::collections::{BTreeMap};
+use std::collections::BTreeMap;
 
-use bytes::{Bytes};
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::failpoints::{self, PlantedBug};
-use crate::layout::{Layout};
-use crate::limits::{STARTS_KEPT_MAX};
+use crate::key::BucketId;
+use crate::layout::Layout;
+use crate::limits::STARTS_KEPT_MAX;
 use crate::message::{DecodeError, Kind, decode, encode};
 use crate::node::{IncarnationId, NodeId, StoreId};
-use crate::store::{StoreAge};
-use crate::key::{BucketId};
+use crate::store::StoreAge;
 
 /// The saved state of a store. An empty store has no saved state.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::workspace;
 
 /// The packages of `make test-fast`.
-const WITHOUT_ROCKSDB: [&str; 11] = [
+const WITHOUT_ROCKSDB: [&str; 10] = [
     "cartwheel",
     "cartwheel-wire",
     "cartwheel-actors",

@@ -105,7 +105,7 @@ fn a_node_that_is_declared_lost_holds_up_no_change() {
                 let client = cluster.client_of([1], 8).await;
                 client.create_bucket(policy).await?;
             }
-            cluster.until(secs(30)).await;
+            cluster.until(secs(40)).await;
             change(&cluster, 1, 5, MemberState::Removed).await
         })
         .at(secs(5), Fault::Crash(vec![5]))

@@ -22,7 +22,7 @@ async fn fill(client: &Client) -> ClientResult {
     };
     client.create_bucket(policy).await?;
     for first in (0..FILES).step_by(50) {
-        let puts = (first..first + 50).map(|key| PutItem::new(key.to_string(), "text"));
+        let puts = (first..first + 50).map(|key| PutItem::new(key.to_string(), vec![7; 2000]));
         for outcome in client.bucket("files").put_batch(puts).send().await {
             outcome?;
         }

@@ -255,6 +255,7 @@ fn epoch() -> Epoch {
         }],
         history: vec![record()],
         metadata: Metadata {
+            deleted: vec![cartwheel::key::BucketId(9)],
             users: cartwheel::auth::Users::default(),
             restoring: None,
             revision: 2,

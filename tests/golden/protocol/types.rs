@@ -120,7 +120,12 @@ fn structs() -> Vec<(&'static str, Shape)> {
 
 fn others() -> Vec<(&'static str, Shape)> {
     let mut shapes = shapes![
-ExportedMetadata, ExportedUser, MetadataExport, RecordMerge, RestoreBegin, RestoreEnd,
+        ExportedMetadata,
+        ExportedUser,
+        MetadataExport,
+        RecordMerge,
+        RestoreBegin,
+        RestoreEnd,
         SliceLeaves,
         SlicePage,
         SliceRead,

@@ -166,7 +166,7 @@ pub fn of_an_index_across_crashes(seed: u64) -> Simulation {
                     .await?,
                 &keys,
             );
-            super::layouts::change(&cluster, 1, 4, cartwheel::membership::MemberState::Active)
+            super::leaving::change(&cluster, 1, 4, cartwheel::membership::MemberState::Active)
                 .await?;
             cluster.sleep(secs(3)).await;
             let backwards = things.scan().prefix("b/").reverse().limit(1).keys();

@@ -39,7 +39,12 @@ async fn operator(cluster: Cluster) -> ClientResult {
     ];
     let (old, new) = (old.unrecorded(), new.unrecorded());
     fill(old).await?;
-    old.change_jobs(JobKind::Rebalance, JobChange::Throttle(1_300_000.try_into()?)).await?; cluster.until(secs(20)).await;
+    old.change_jobs(
+        JobKind::Rebalance,
+        JobChange::Throttle(1_300_000.try_into()?),
+    )
+    .await?;
+    cluster.until(secs(20)).await;
     old.change_member(MemberChange {
         node: NodeId(2),
         state: MemberState::Active,

@@ -5,7 +5,7 @@ use cartwheel::layout::{Phase, View};
 use cartwheel::membership::MemberState;
 use cartwheel::message::client::MemberChange;
 use cartwheel::node::NodeId;
-use cartwheel_client::Client;
+use cartwheel_client::{Client, JobChange, JobKind};
 use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, links, millis, secs};
 
 /// Two of three members are lost, and two new ones take their places. Then the lost ones come back.
@@ -37,9 +37,12 @@ pub fn that_leave_one_owner(seed: u64) -> Simulation {
         .configure(|config| config.ring.partitions = 8)
         .client("alice", |cluster| async move {
             shop(&cluster, "milk").await?;
-            cluster.until(secs(25)).await;
             let client = cluster.client_of([1], 0).await;
             let client = client.unrecorded();
+            client
+                .change_jobs(JobKind::Rebalance, JobChange::Pause)
+                .await?;
+            cluster.until(secs(25)).await;
             join(client, [4, 5]).await?;
             begin_without(&cluster, client, &[2, 3]).await;
             shop(&cluster, "eggs").await?;
@@ -47,6 +50,9 @@ pub fn that_leave_one_owner(seed: u64) -> Simulation {
             if phase >= Phase::ReadingNew {
                 cluster.fail(format!("requests had to wait until the phase {phase}"));
             }
+            client
+                .change_jobs(JobKind::Rebalance, JobChange::Resume)
+                .await?;
             shop(&cluster, "bread").await?;
             // The last look compares the member lists, which change until all nodes have reported the end.
             cluster.sleep(secs(30)).await;

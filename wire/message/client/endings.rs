@@ -1,8 +1,12 @@
 //! Possible errors of each kind of request.
 
-use super::{BucketChange, BucketCreate, Delete, DeleteBatch, Get, GetBatch, JobsChange, LayoutCancel, LayoutCommit, LayoutPlan, LayoutStage, List, Locate, MemberChange, Put, PutBatch, RequestError, Scan, Tombstone, UserChange, SliceLeaves, SliceRead, SliceWrite};
-use crate::message::hello::{Hello};
+use super::{
+    BucketChange, BucketCreate, Delete, DeleteBatch, Get, GetBatch, JobsChange, LayoutCancel,
+    LayoutCommit, LayoutPlan, LayoutStage, List, Locate, MemberChange, Put, PutBatch, RequestError,
+    Scan, SliceLeaves, SliceRead, SliceWrite, Tombstone, UserChange,
+};
 use super::{RecordMerge, RestoreBegin, RestoreEnd};
+use crate::message::hello::Hello;
 use crate::message::{Kind, Message};
 
 impl RequestError {
