@@ -1,0 +1,193 @@
+"""A cluster of real processes, operated through the command line that both builds share."""
+
+import json
+import shutil
+import subprocess
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from .processes import Failure, Process, environment, free_port, poll, require, scratch
+
+FOUNDERS = (1, 2, 3)
+PARTITIONS = 256
+MEMORY_BUDGET = 2 << 30
+START_SECONDS = 60
+# An idle node takes about a hundredth of a core; a flush or a compaction takes far more.
+IDLE_CORES_PER_NODE = 0.04
+IDLE_SECONDS = 1.5
+
+
+@dataclass(frozen=True)
+class Build:
+    name: str
+    program: Path
+
+    def has(self, command: str) -> bool:
+        asked = subprocess.run([self.program, command, "--help"], capture_output=True, timeout=30)
+        return asked.returncode == 0
+
+
+class Cluster:
+    def __init__(self, build: Build, directory: Path) -> None:
+        self.build = build
+        self.directory = directory
+        self.ports = {node: free_port() for node in FOUNDERS}
+        self.nodes: dict[int, Process] = {}
+
+    def address(self, node: int) -> str:
+        return f"127.0.0.1:{self.ports[node]}"
+
+    def endpoints(self, without: int | None = None) -> str:
+        return ",".join(self.address(node) for node in FOUNDERS if node != without)
+
+    def data(self, node: int) -> Path:
+        return self.directory / f"node-{node}"
+
+    def run(self, *words: object, limit: float = 60) -> str:
+        """The output of a command for this cluster."""
+        command = [str(word) for word in words]
+        try:
+            done = subprocess.run(
+                [self.build.program, *command],
+                env=environment(CARTWHEEL_ENDPOINTS=self.endpoints()),
+                stdin=subprocess.DEVNULL,
+                capture_output=True,
+                text=True,
+                errors="replace",
+                timeout=limit,
+            )
+        except subprocess.TimeoutExpired:
+            raise Failure(f"`{' '.join(command)}` has not ended within {limit:g} s") from None
+        if done.returncode:
+            raise Failure(f"`{' '.join(command)}` has failed: {done.stderr.strip()}")
+        return done.stdout
+
+    def ask(self, *words: object, limit: float = 60) -> Any:
+        return json.loads(self.run(*words, "-o", "json", limit=limit))
+
+    def spawn(self, name: str, *words: object, **options: Any) -> Process:
+        variables = environment(CARTWHEEL_ENDPOINTS=self.endpoints())
+        log = self.directory / f"{name}.log"
+        return Process([self.build.program, *words], log, env=variables, **options)
+
+    def found(self) -> None:
+        self.run("cluster", "init", "--dir", self.directory, self.endpoints())
+        for node in FOUNDERS:
+            self.start(node)
+        require("the cluster serves", self.is_serving, START_SECONDS)
+
+    def start(self, node: int) -> None:
+        settings = [f"node.id={node}", "node.shards=1", f"memory.budget={MEMORY_BUDGET >> 20}MiB"]
+        if node not in FOUNDERS:
+            settings += [
+                f"node.client={self.address(node)}",
+                f"node.bridge=127.0.0.1:{self.ports[node] + 1}",
+                f"node.seed={self.address(1)}",
+            ]
+        words = ["serve", "--config", self.directory / "node-1.toml", "--data", self.data(node)]
+        flags = [f"--set={setting}" for setting in settings]
+        self.nodes[node] = self.spawn(f"node-{node}", *words, *flags)
+
+    def stage_new_node(self) -> int:
+        """Starts a node that gets its share of the data with the next commit."""
+        node = max(self.ports) + 1
+        self.ports[node] = free_port()
+        self.start(node)
+        require(f"all know node {node}", lambda: self.all_know(node), START_SECONDS)
+        self.run("cluster", "join", node)
+        return node
+
+    def wipe(self, node: int) -> None:
+        self.nodes.pop(node).kill()
+        shutil.rmtree(self.data(node))
+
+    def stop(self) -> None:
+        for process in self.nodes.values():
+            process.kill()
+
+    def check(self) -> None:
+        for process in self.nodes.values():
+            process.check()
+
+    def cpu_seconds(self) -> float:
+        return sum(process.cpu_seconds() for process in self.nodes.values())
+
+    def all_know(self, node: int) -> bool:
+        """A command may reach any founder, and gossip takes a while to tell them all."""
+        self.check()
+        views = (self.ask("cluster", "status", "--endpoint", self.address(n)) for n in FOUNDERS)
+        return all(
+            any(member["node"] == node and member["is_up"] for member in view["members"])
+            for view in views
+        )
+
+    def is_serving(self) -> bool:
+        """Whether every node replies, and none rebuilds."""
+        self.check()
+        try:
+            statuses = [member["status"] for member in self.ask("status")]
+        except Failure:
+            return False
+        replied = [status for status in statuses if status and status["rebuild"] is None]
+        return len(replied) == len(self.nodes)
+
+    def view(self) -> tuple[int, int]:
+        """The epoch and the phase of the layout."""
+        self.check()
+        view = self.ask("cluster", "status")["view"]
+        return view["epoch"], view["phase"]
+
+    def repairs(self) -> dict[int, Any]:
+        """The state of anti-entropy on each node that replies; the builds name its field apart."""
+        members = self.ask("repair")["members"]
+        replies = {each["node"]: each.get("reply") or each.get("repair") for each in members}
+        return {node: reply for node, reply in replies.items() if reply}
+
+    def jobs(self, kind: str) -> dict[int, Any]:
+        replies = [member["reply"] for member in self.ask("jobs") if member["reply"]]
+        return {
+            reply["node"]: job for reply in replies for job in reply["jobs"] if job["kind"] == kind
+        }
+
+    def share(self, node: int) -> float:
+        """The part of all keys that a node owns."""
+        slices = self.repairs().get(node, {}).get("slices", [])
+        return len({each["partition"] for each in slices if each["n"] == 3}) / PARTITIONS
+
+    def repair(self, limit: float) -> None:
+        """Waits until every node has all that its peers have now."""
+        began = time.monotonic()
+
+        def is_complete() -> bool:
+            elapsed_ms = (time.monotonic() - began) * 1000
+            peers = [peer for reply in self.repairs().values() for peer in reply["peers"]]
+            ages = [peer["complete_ms"] for peer in peers]
+            return bool(ages) and all(age is not None and age <= elapsed_ms for age in ages)
+
+        self.run("repair", "now")
+        require("repair is complete", is_complete, limit)
+
+    def is_idle(self) -> bool:
+        before = self.cpu_seconds()
+        time.sleep(IDLE_SECONDS)
+        return self.cpu_seconds() - before < IDLE_CORES_PER_NODE * len(self.nodes) * IDLE_SECONDS
+
+    def settle(self, limit: float) -> bool:
+        """Whether flushes, compactions and cleanup have ended within `limit` seconds."""
+        return poll(self.is_idle, limit, pause=0)
+
+
+@contextmanager
+def running(build: Build, parent: Path) -> Iterator[Cluster]:
+    """A new cluster of three nodes, which leaves neither processes nor files behind."""
+    with scratch(parent, build.name) as directory:
+        cluster = Cluster(build, directory)
+        try:
+            cluster.found()
+            yield cluster
+        finally:
+            cluster.stop()

@@ -1,0 +1,152 @@
+"""Transfers into one node: a join or a rebuild, with or without clients."""
+
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from .clients import Clients, requesting
+from .cluster import FOUNDERS, Cluster
+from .data import Data
+from .processes import POLL_SECONDS, Failure, disk_bytes, poll, require
+from .results import Drop, Result
+
+# Asking for the progress costs the nodes more than asking for the end.
+PROGRESS_SECONDS = 1.0
+DROP_SECONDS = 40
+
+
+@dataclass(frozen=True)
+class Sample:
+    time: float
+    cpu_seconds: float
+    records: float
+
+
+class Move:
+    """A transfer that has begun."""
+
+    def __init__(self, cluster: Cluster, data: Data, node: int, job: str) -> None:
+        self.cluster = cluster
+        self.data = data
+        self.node = node
+        self.job = job if cluster.build.has("jobs") else None
+        self.is_done: Callable[[], bool] = cluster.is_serving
+        self.start = self.sample(0)
+
+    @classmethod
+    def join(cls, cluster: Cluster, data: Data, node: int) -> "Move":
+        epoch, stable_phase = cluster.view()
+        move = cls(cluster, data, node, "Rebalance")
+        move.is_done = lambda: cluster.view() == (epoch + 1, stable_phase)
+        cluster.run("cluster", "commit")
+        return move
+
+    @classmethod
+    def rebuild(cls, cluster: Cluster, data: Data, node: int) -> "Move":
+        cluster.wipe(node)
+        move = cls(cluster, data, node, "Rebuild")
+        cluster.start(node)
+        return move
+
+    def sample(self, records: float) -> Sample:
+        return Sample(time.monotonic(), self.cluster.cpu_seconds(), records)
+
+    def owed(self) -> float:
+        """The number of records that the node has in the end."""
+        return self.data.keys * self.cluster.share(self.node)
+
+    def gained(self) -> float:
+        """The number of records that the node has so far, or 0 if it copies none now."""
+        if self.job:
+            job = self.cluster.jobs(self.job).get(self.node)
+            return self.owed() * job["done"] / job["total"] if job and job["total"] else 0
+        # A build without `jobs` has this command for the same figure.
+        for member in self.cluster.ask("cluster", "transfers"):
+            transfer = (member["transfers"] or {}).get("transfer")
+            if member["node"] == self.node and transfer:
+                return float(transfer["records"])
+        return 0
+
+    def measure(self, window: float, limit: float, clients: Clients | None = None) -> Result:
+        """The whole transfer, or its part within `window` seconds of the first records."""
+        first: Sample | None = None
+        due = self.start.time
+        while not self.is_done():
+            if clients:
+                clients.seconds()
+            if time.monotonic() >= due:
+                now = self.sample(self.gained())
+                # Once all is copied, only the proof is left, and the end is worth waiting for.
+                if first and first.records < now.records < 0.95 * self.owed():
+                    return self.window(first, now)
+                if now.time - self.start.time > window + limit:
+                    raise Failure(f"the transfer to node {self.node} neither advances nor ends")
+                due = now.time + PROGRESS_SECONDS
+                if now.records and not first:
+                    first, due = now, now.time + window
+            time.sleep(POLL_SECONDS)
+        return self.whole()
+
+    def window(self, first: Sample, last: Sample) -> Result:
+        """Leaves out the phases before the copy, which weigh more in a window than in the whole."""
+        result = self.between(first, last)
+        result.is_window = True
+        return result
+
+    def whole(self) -> Result:
+        end = self.sample(0)
+        result = self.between(self.start, Sample(end.time, end.cpu_seconds, self.owed()))
+        # The size follows from the layout, so make sure that the data is really there.
+        stored = disk_bytes(self.cluster.data(self.node))
+        if not 0 < result.size / 2 < stored:
+            raise Failure(f"node {self.node} owns {result.size:.0f} bytes, but stores {stored}")
+        return result
+
+    def between(self, first: Sample, last: Sample) -> Result:
+        size = (last.records - first.records) * self.data.record_bytes
+        return Result(size, last.time - first.time, last.cpu_seconds - first.cpu_seconds)
+
+    def finish(self, limit: float) -> None:
+        require(f"node {self.node} has all its data", self.is_done, limit)
+
+
+def beside_clients(
+    cluster: Cluster,
+    data: Data,
+    node: int,
+    begin: Callable[[Cluster, Data, int], Move],
+    window: float,
+    limit: float,
+) -> tuple[Move, Result]:
+    """Measures a transfer into a node to which no client is connected."""
+    with requesting(cluster, data, cluster.endpoints(without=node)) as clients:
+        before = clients.baseline()
+        first = len(clients.seconds())
+        move = begin(cluster, data, node)
+        result = move.measure(window, limit, clients)
+        result.p99_before_ms = before
+        result.p99_during_ms, result.failed_requests = clients.since(first)
+    return move, result
+
+
+def founders_bytes(cluster: Cluster) -> int:
+    return sum(disk_bytes(cluster.data(node)) for node in FOUNDERS)
+
+
+def drop(cluster: Cluster, stored_before: int, handed_over: float) -> Drop:
+    """Waits until cleanup has ended, most of the space is back, and the nodes are idle."""
+    began, cpu_before = time.monotonic(), cluster.cpu_seconds()
+    seconds = cpu_seconds = 0.0
+
+    def is_over() -> bool:
+        nonlocal seconds, cpu_seconds
+        seconds, cpu_seconds = time.monotonic() - began, cluster.cpu_seconds() - cpu_before
+        return (
+            stored_before - founders_bytes(cluster) >= handed_over / 2
+            and all(job["state"] == "Idle" for job in cluster.jobs("Cleanup").values())
+            and cluster.is_idle()
+        )
+
+    is_complete = poll(is_over, DROP_SECONDS)
+    returned = stored_before - founders_bytes(cluster)
+    return Drop(seconds, cpu_seconds, handed_over, returned, is_complete)
