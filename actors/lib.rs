@@ -11,7 +11,9 @@
 //!   ├── transfer         rebuild and rebalance                an exchange, repeated later
 //!   ├── hint store       hinted handoff                       pulls in progress, repeated later
 //!   ├── cleanup          drains slices that are not owned     a pass, repeated later
-//!   ├── anti-entropy     repair between owners                an exchange, repeated later
+//!   ├── deleted buckets  discards their records               a sweep, begun again
+//!   ├── expiry           deletes expired versions             a step, repeated later
+//!   ├── anti-entropy      repair between owners                an exchange, repeated later
 //!   ├── gc               the GC watermark; purges tombstones  a round, begun again
 //!   ├── scrub            checksums; finds tombstones          its position in the store
 //!   ├── extension × m    actors of other crates, on threads of their own

@@ -18,16 +18,15 @@ const SWEEP_AFTER: Duration = Duration::from_secs(2);
 
 /// Reads the whole store once after each deletion, or after several deletions together.
 pub async fn sweep_deleted_buckets(node: Arc<NodeContext>) {
-    let completeness = node.rebuild.completeness();
     loop {
         let (changed, last) = (node.shards.ring.changed(), node.ring().last_deleted());
-        if completeness.lock().store_state.swept == last {
+        if node.rebuild.swept() == last {
             changed.await;
             continue;
         }
         tokio::time::sleep(SWEEP_AFTER).await;
         if node.sweep().await.is_ok() {
-            completeness.lock().store_state.swept = last;
+            node.rebuild.set_swept(last);
             // If the state is lost, the sweep is repeated.
             let _ = node.save_store_state().await;
         }

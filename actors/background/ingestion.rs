@@ -6,7 +6,7 @@ use std::time::Duration;
 use cartwheel::limits::RANGE_BYTES_MAX;
 use cartwheel::message::client::RequestError;
 use cartwheel::replica::BulkStep;
-use cartwheel::store::{Family, Range, SliceId, Table, successor};
+use cartwheel::store::{Family, Range, SliceId, StoreStats, Table, successor};
 use cartwheel::transfer::NewTable;
 use tokio::sync::oneshot;
 
@@ -23,7 +23,7 @@ impl NodeContext {
         while self
             .store
             .upgrade()
-            .is_some_and(|store| store.stats().level_files[0] >= LEVEL_0_TABLES_MAX)
+            .is_some_and(|store| is_behind(&store.stats()))
         {
             tokio::time::sleep(COMPACTION_POLL).await;
         }
@@ -90,4 +90,9 @@ impl NodeContext {
             .await
             .map_err(|_| RequestError::Restarted { node: self.node })
     }
+}
+
+/// The count is of all families, each of which may rest below its own compaction trigger.
+fn is_behind(stats: &StoreStats) -> bool {
+    stats.level_files[0] >= LEVEL_0_TABLES_MAX && stats.pending_compaction_bytes > 0
 }

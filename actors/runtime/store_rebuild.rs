@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use cartwheel::failpoints::{self, PlantedBug};
+use cartwheel::key::BucketId;
 use cartwheel::membership::MemberList;
 use cartwheel::message::client::RebuildStatus;
 use cartwheel::message::hello::RebuildState;
@@ -88,6 +89,15 @@ impl StoreRebuild {
     /// The last known age of a peer's store.
     pub fn remembered(&self, peer: NodeId) -> Option<StoreAge> {
         self.completeness.lock().store_state.of(peer)
+    }
+
+    /// The last deleted bucket whose records this store has discarded.
+    pub fn swept(&self) -> Option<BucketId> {
+        self.completeness.lock().store_state.swept
+    }
+
+    pub fn set_swept(&self, swept: Option<BucketId>) {
+        self.completeness.lock().store_state.swept = swept;
     }
 
     /// Starts a rebuild if the store was rolled back, judging by the store age that a peer remembers.

@@ -56,7 +56,7 @@ pub async fn create(
     if !nodes.down.is_empty() {
         output::note(&format!("backing up without {}", nodes.down_as_text()));
     }
-    let base = base(repository, &nodes.cluster).await?;
+    let base = base(repository, &nodes.cluster, &metadata.buckets).await?;
     let mut manifest = Manifest {
         id,
         cluster: nodes.cluster.clone(),
@@ -98,10 +98,21 @@ fn check_coverage(nodes: &Nodes, buckets: &[Bucket]) -> Result<(), BackupError> 
 }
 
 /// The slices of the newest intact manifest, finished or not.
-async fn base(repository: &Repository, cluster: &str) -> Result<Vec<SliceIndex>, BackupError> {
+async fn base(
+    repository: &Repository,
+    cluster: &str,
+    buckets: &[Bucket],
+) -> Result<Vec<SliceIndex>, BackupError> {
     for id in repository.backups().await? {
         match repository.manifest(&id).await {
-            Ok(base) if base.cluster == cluster => return Ok(base.slices),
+            Ok(mut base) if base.cluster == cluster => {
+                // Until a node has discarded the records of a deleted bucket, the leaves with these records look unchanged.
+                base.buckets
+                    .retain(|old| buckets.iter().all(|bucket| bucket.id != old.id));
+                base.slices
+                    .retain(|slice| base.buckets.iter().all(|deleted| deleted.n != slice.n));
+                return Ok(base.slices);
+            }
             Ok(Manifest { cluster, .. }) => {
                 let location = repository.name.clone();
                 return Err(BackupError::OtherCluster { location, cluster });

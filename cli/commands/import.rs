@@ -139,7 +139,11 @@ impl Import {
         };
         let import = ImportId {
             cluster: client.status().await?.cluster,
-            bucket: self.bucket.clone(),
+            // A truncation gives the bucket a new id, and voids the journal.
+            bucket: match crate::policy::policy(client, &self.bucket).await?.id.0 {
+                0 => self.bucket.clone(),
+                id => format!("{} (id {id})", self.bucket),
+            },
             source: output::readable(source.as_os_str().as_bytes()),
             format: self.shape(),
             prefix: self.prefix.clone(),

@@ -85,8 +85,18 @@ impl Client {
         name: &str,
         change: BucketEdit,
     ) -> Result<Vec<BucketPolicy>, Error> {
-        let id = Some(named(self.buckets().await?, name)?.id);
-        let name = name.to_owned();
+        // An empty update asks a majority. A list may come from a node that has missed a truncation.
+        let lookup = BucketChange {
+            name: name.to_owned(),
+            id: None,
+            change: BucketEdit::Update(BucketUpdate::default()),
+        };
+        let known = self
+            .ask(&lookup)
+            .await?
+            .into_iter()
+            .map(|description| description.bucket);
+        let (id, name) = (Some(named(known.collect(), name)?.id), lookup.name);
         let buckets = self
             .ask(&BucketChange { name, id, change })
             .await?

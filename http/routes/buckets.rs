@@ -78,6 +78,6 @@ async fn send(
     change: BucketEdit,
 ) -> Result<Response, Problem> {
     let name = call.bucket.clone();
-    let id = id.or_else(|| call.gateway.bucket(&name).map(|bucket| bucket.id));
+
     call.ok(&call.ask(&BucketChange { name, id, change }).await?)
 }

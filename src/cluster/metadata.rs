@@ -111,6 +111,12 @@ impl Ring {
             BucketEdit::Delete => None,
         };
         if let Some(next) = &next {
+            if next.key_len_max < bucket.key_len_max {
+                return Err(bad(format!(
+                    "key_len_max can only grow from {}: longer keys could not be read or deleted",
+                    bucket.key_len_max
+                )));
+            }
             if *next == **bucket {
                 return Ok(None);
             }

@@ -35,6 +35,11 @@ impl Ring {
             _ if !is_plain_name(&begin.backup) => {
                 return refuse("the id of the backup is malformed".to_owned());
             }
+            _ if next.was_restored => {
+                return refuse(
+                    "this cluster was restored before: restore into a new cluster".to_owned(),
+                );
+            }
             Some(other) if other != begin.backup => {
                 return refuse(format!(
                     "the restore of the backup {other} is unfinished: resume it"
@@ -75,7 +80,7 @@ impl Ring {
     pub fn without_restore(&self, backup: &str) -> Option<Epoch> {
         let epoch = &self.layout.state().epoch;
         let end = |metadata: &mut Metadata| {
-            metadata.restoring = None;
+            (metadata.restoring, metadata.was_restored) = (None, true);
             change_gc(metadata, JobChange::Resume);
         };
         (epoch.metadata.restoring.as_deref() == Some(backup)).then(|| epoch.revised(end))

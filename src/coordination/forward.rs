@@ -77,13 +77,14 @@ impl Forwarding {
         step.peers.give_forward(from, len, step.now);
         match outcome {
             Err(RequestError::NotServing { .. }) => self.try_next(step),
-            // These errors concern one owner's clock, disk or links: another owner may succeed.
+            // These errors concern one owner's clock, disk or links: another owner may succeed, but must not
+            // decide conditions while the first owner is up.
             Err(
                 error @ (RequestError::ClockOff { .. }
                 | RequestError::DiskFull { .. }
                 | RequestError::OwnersDown { .. }
                 | RequestError::NoOwnerReplied { .. }),
-            ) => {
+            ) if !self.is_conditional => {
                 self.refusal = Some(error);
                 self.try_next(step);
             }

@@ -10,6 +10,7 @@ use crate::version::Stamp;
 impl<C> Coordinator<C> {
     /// Refuses a write whose stamp is stale or in the future. While this node's clock is unverified, caps the stamp.
     pub(super) fn stamp(&self, write: &mut ClientWrite, now: Moment) -> Result<(), RequestError> {
+        self.verify_expiry(write, now)?;
         let Some(clocks) = Option::as_ref(&self.clocks) else {
             return Ok(());
         };
@@ -33,6 +34,32 @@ impl<C> Coordinator<C> {
         if let Some(limit) = clocks.stamp_limit(now) {
             write.now = write.now.min(limit);
             issued.stamp = issued.stamp.min(Stamp::next(limit, Stamp::ZERO));
+        }
+        Ok(())
+    }
+
+    /// Counts a time to live from the last time that a majority has verified. With a clock that is far behind, a write
+    /// would replace a value and expire at once.
+    fn verify_expiry(&self, write: &mut ClientWrite, now: Moment) -> Result<(), RequestError> {
+        let Some(terms) = write.terms.as_mut().filter(|terms| terms.expires_ms > 0) else {
+            return Ok(());
+        };
+        match Option::as_ref(&self.clocks)
+            .map_or(Some(WallTime(0)), |clocks| clocks.stamp_limit(now))
+        {
+            None => {}
+            Some(WallTime(0)) => {
+                let cause =
+                    "a write that expires needs its clock verified by a majority of the members"
+                        .to_owned();
+                return Err(RequestError::NotServing {
+                    node: self.node,
+                    cause,
+                });
+            }
+            Some(verified) => {
+                terms.expires_ms = verified.0.saturating_add(terms.expires_ms - terms.now.0)
+            }
         }
         Ok(())
     }

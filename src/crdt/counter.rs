@@ -54,17 +54,22 @@ pub fn increment(
             delta,
         });
     }
-    let expires_ms = record
-        .visible(now)
-        .map(|version| version.extras.expires_ms)
+    // A run keeps its expiry, and a new run joins the longest window. Zero is the longest of all.
+    let windows = record.visible(now).map(|version| {
+        (
+            version.dot.origin == origin,
+            version.extras.expires_ms.wrapping_sub(1),
+        )
+    });
+    let expires_ms = windows
         .max()
-        .unwrap_or(expires_ms);
+        .map_or(expires_ms, |(_, expiry)| expiry.wrapping_add(1));
     if record.versions().len() > COUNTER_VERSIONS_MAX {
         fold(record, expires_ms, is_settled, &mut mint);
     }
     let own = record
         .visible(now)
-        .filter(|version| version.dot.origin == origin)
+        .filter(|version| version.dot.origin == origin && version.extras.expires_ms == expires_ms)
         .find_map(|version| match Share::of(version)? {
             Share::Run(first, progress) => Some((version.dot, first, progress.total)),
             Share::Base(_) => None,
@@ -335,5 +340,29 @@ mod tests {
             Err(RequestError::CounterOverflow { .. })
         ));
         assert_eq!(total(&record, NOW), Some(i64::MAX.into()));
+    }
+
+    #[test]
+    fn a_run_never_moves_into_the_next_window() {
+        let add = |record: &mut Record, (origin, counter), now, expires_ms| {
+            let (origin, now) = (Origin(origin), WallTime(now));
+            increment(
+                record,
+                Increment {
+                    delta: 1,
+                    now,
+                    expires_ms,
+                },
+                origin,
+                |_| false,
+                || Dot { origin, counter },
+            )
+            .unwrap();
+        };
+        let mut record = Record::new();
+        add(&mut record, (1, 1), 10, 100);
+        add(&mut record, (2, 1), 100, 200);
+        add(&mut record, (1, 2), 99, 199);
+        assert_eq!(total(&record, WallTime(150)), Some(1));
     }
 }

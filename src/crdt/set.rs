@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use crate::failpoints::{self, PlantedBug};
 use crate::time::WallTime;
-use crate::version::{Context, Record};
+use crate::version::{Context, Record, Version};
 
 /// The distinct elements, in byte order.
 pub fn elements(record: &Record, now: WallTime) -> BTreeSet<&Bytes> {
@@ -17,13 +17,17 @@ pub fn elements(record: &Record, now: WallTime) -> BTreeSet<&Bytes> {
         .collect()
 }
 
-/// The context that covers the adds of one element in these records, and no other write.
-pub fn adds_of(element: &Bytes, records: [&Record; 2]) -> Context {
+/// The context that covers the chosen adds of one element in these records, and no other write.
+pub fn adds_of(
+    element: &Bytes,
+    records: &[&Record],
+    is_chosen: impl Fn(&Version) -> bool,
+) -> Context {
     let mut context = Context::default();
     for version in records
-        .into_iter()
-        .flat_map(Record::live)
-        .filter(|version| version.bytes() == Some(element))
+        .iter()
+        .flat_map(|record| record.live())
+        .filter(|version| version.bytes() == Some(element) && is_chosen(version))
     {
         version.dots().for_each(|dot| context.history.insert(dot));
         // A retry of the add may have another dot.
@@ -37,7 +41,7 @@ pub fn adds_of(element: &Bytes, records: [&Record; 2]) -> Context {
 
 /// The context of a remove.
 pub fn observed(element: &Bytes, records: [&Record; 2]) -> Context {
-    let mut context = adds_of(element, records);
+    let mut context = adds_of(element, &records, |_| true);
     if failpoints::is_planted(PlantedBug::RemoveUnobservedAdds) {
         let origins = records
             .into_iter()

@@ -21,4 +21,6 @@ pub struct Metadata {
     /// The id of the backup whose restore has begun and not ended.
     #[serde(default)]
     pub restoring: Option<String>,
+    /// Whether a restore has ended. Tombstone GC may have closed its origins since, so a second restore would lose records.
+    pub was_restored: bool,
 }

@@ -123,10 +123,11 @@ impl ScanPage {
             .iter()
             .filter_map(|(_, reply)| reply.rest.clone());
         let reached = if reverse { rests.max() } else { rests.min() };
-        let is_reached = |(name, _): &(Bytes, bool)| {
-            reached
-                .as_ref()
-                .is_none_or(|reached| (name < reached) != reverse)
+        // In reverse, a reply may end among the keys of a common prefix that another reply names.
+        let is_reached = |(name, is_prefix): &(Bytes, bool)| {
+            reached.as_ref().is_none_or(|reached| {
+                (name < reached) != reverse || *is_prefix && reached.starts_with(name)
+            })
         };
         let names: BTreeSet<_> = self
             .replies

@@ -417,10 +417,11 @@ impl<A: Clone> Replica<A> {
             self.large_reads.found(&command.key, record.len());
         }
         let (replaced, is_corrupt) = (found.replaced(), matches!(found, Found::Corrupt));
-        let expiry = if command.is_read() {
-            None
-        } else {
-            found.expiry()
+        let expiry = (!command.is_read()).then(|| found.expiry()).flatten();
+        let change_to = |record| Change {
+            replaced,
+            expiry,
+            record,
         };
         let origin = self.policy.origin();
         if self.policy.forgets(&command.key, &found, entropy) {
@@ -452,12 +453,8 @@ impl<A: Clone> Replica<A> {
                     self.policy.renew_origin(entropy);
                     self.lose(command, origin, effects);
                 }
-                let change = Some(Change {
-                    replaced,
-                    expiry,
-                    record,
-                });
-                self.pipeline.store(command, change, effects);
+                self.pipeline
+                    .store(command, Some(change_to(record)), effects);
             }
             Decision::Keep => self.pipeline.store(command, None, effects),
             Decision::ChangeHints(change) => {
@@ -478,12 +475,8 @@ impl<A: Clone> Replica<A> {
                 let record = prepared.record.clone();
                 let minted = prepared.dot.filter(|_| !prepared.repeated);
                 effects.push(command.reply(ReplicaReply::Prepared(prepared)));
-                let change = Some(Change {
-                    replaced,
-                    expiry,
-                    record,
-                });
-                self.pipeline.store(command, change, effects);
+                self.pipeline
+                    .store(command, Some(change_to(record)), effects);
                 // Add the dot to the clocks only now: an earlier batch without the record may have been submitted.
                 minted
                     .into_iter()

@@ -27,11 +27,13 @@ use crate::limits::UNWRITTEN_BYTES_MAX;
 use crate::merkle::{Forest, Replaced};
 use crate::node::{NodeId, ShardId};
 use crate::store::{
-    Batch, Bulk, DirtySlice, Durability, Family, SliceId, StoreError, StoredKey, Submission,
-    Ticket, index,
+    Batch, DirtySlice, Durability, Family, SliceId, StoreError, StoredKey, Submission, Ticket,
+    index,
 };
 use crate::time::WallTime;
 use crate::version::{Origin, Record};
+
+mod bulk;
 
 /// Tickets count up from a random start; these spare high bits keep them from overflowing in any process lifetime.
 const TICKET_HEADROOM_BITS: u32 = 16;
@@ -214,50 +216,6 @@ impl<A: Clone> Pipeline<A> {
         if let Some(owner) = command.stands_in_for {
             self.add_hint(owner, key);
         }
-    }
-
-    /// Submits a bulk change with the changed leaves and clocks, and replies once it is synced. Returns its batch.
-    pub(super) fn store_bulk(
-        &mut self,
-        command: &Command<A>,
-        bulk: Bulk,
-        effects: &mut Vec<Effect<A>>,
-    ) -> Ticket {
-        let ticket = self.batch_for(Durability::Synced, effects);
-        let committing = self.batches.entry(ticket).or_default();
-        committing.replies.push((
-            command.requester.clone(),
-            command.operation,
-            ReplicaReply::Stored(Ok(())),
-        ));
-        match &bulk {
-            Bulk::Ingest(table) if self.observed => committing.observed.clone_from(&table.records),
-            Bulk::Ingest(_) => {}
-            Bulk::Drop(slice) => self.cache.remove_partition(slice.partition),
-        }
-        if let Some(open) = &mut self.open {
-            if let Bulk::Ingest(table) = &bulk {
-                table.records.iter().for_each(|(key, record)| {
-                    index::update(&mut open.batch, key, None, Some(record))
-                });
-            }
-            open.batch.bulk = Some(bulk);
-        }
-        self.submit(effects);
-        ticket
-    }
-
-    fn index(&mut self, key: &StoredKey, expiry: Option<WallTime>, record: Option<&Bytes>) {
-        let Some(OpenBatch { batch, .. }) = &mut self.open else {
-            return;
-        };
-        if failpoints::is_planted(PlantedBug::IndexOutsideTheBatch) {
-            let late = self.late_entry.replace((key.clone(), record.cloned()));
-            return late
-                .into_iter()
-                .for_each(|(key, record)| index::update(batch, &key, None, record.as_ref()));
-        }
-        index::update(batch, key, expiry, record);
     }
 
     fn add_hint(&mut self, owner: NodeId, key: &StoredKey) {

@@ -393,7 +393,7 @@ impl Policy {
         let written = match terms::check(write, &existing, command.rule)? {
             Some(increment) => Ok(terms::increment(existing, increment, mint, ours)?),
             None => {
-                let write = terms::resolved(write, &existing)?;
+                let write = terms::resolved(write, &existing, ours)?;
                 write::apply(existing, &write, command.rule, || mint.next())
             }
         };

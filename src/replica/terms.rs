@@ -11,7 +11,7 @@ use crate::crdt::counter::{self, Increment};
 use crate::crdt::set;
 use crate::limits::RECORD_LEN_MAX;
 use crate::message::client::{Condition, RequestError, Update};
-use crate::version::{ConflictRule, Context, Record, Stamp};
+use crate::version::{ConflictRule, Context, Record, Stamp, Version};
 
 /// Checks the condition of a write. Returns the increment, if the write is one.
 pub(super) fn check(
@@ -90,6 +90,7 @@ pub(super) fn increment(
 pub(super) fn resolved<'a>(
     write: &'a ClientWrite,
     local: &Record,
+    ours: &Processed<'_>,
 ) -> Result<Cow<'a, ClientWrite>, RequestError> {
     let (Some(terms), Some((element, _))) = (&write.terms, &write.value) else {
         return Ok(Cow::Borrowed(write));
@@ -116,9 +117,13 @@ pub(super) fn resolved<'a>(
                     bytes_max,
                 });
             }
+            // Two adds whose retries replaced each other would both be gone.
+            let is_replaced = |version: &Version| {
+                !write.repeated && !version.repeated || ours.has_ended(version.dot)
+            };
             // Concurrent adds of one element are several versions, which must not count against the limit.
             Cow::Owned(ClientWrite {
-                context: set::adds_of(element, [local, &terms.found]),
+                context: set::adds_of(element, &[local], is_replaced),
                 siblings_max: u32::MAX,
                 ..write.clone()
             })

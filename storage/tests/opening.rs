@@ -14,7 +14,6 @@ use cartwheel_storage::{OpenError, OpenOptions, RocksStore, holds_store, is_open
 use rocksdb::{DB, Options};
 use tempfile::TempDir;
 
-use crate::contract::FAMILIES;
 use crate::rocks::{options, settings};
 
 #[test]
@@ -339,7 +338,7 @@ fn writes_that_a_tool_without_the_merge_operator_has_dropped_are_noticed() {
 
 /// Changes the database behind the store's back.
 fn edit(path: &Path, change: impl FnOnce(&mut DB)) {
-    let families = FAMILIES.map(Family::name);
+    let families = DB::list_cf(&Options::default(), path).unwrap();
     let mut database = DB::open_cf(&Options::default(), path, families).unwrap();
     change(&mut database);
 }

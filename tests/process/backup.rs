@@ -220,6 +220,27 @@ async fn an_incremental_backup_survives_pruning_and_restores_into_another_partit
     assert!(siblings.len() == 3 && siblings == large(&client).await);
 }
 
+#[tokio::test]
+async fn an_incremental_backup_reuses_no_record_of_a_truncated_bucket() {
+    let (original, repository) = (start(1, 4).await, directory());
+    let (target, client) = (repository.path().to_str().unwrap(), original.client().await);
+    on(&original, &["bucket", "create", "carts"]).await.ok();
+    put_all(&client.bucket("carts"), &keys("old", 50)).await;
+    on(&original, &["backup", target]).await.ok();
+    on(&original, &["jobs", "pause", "cleanup"]).await.ok();
+    on(&original, &["bucket", "truncate", "carts", "--yes"])
+        .await
+        .ok();
+    let kept = keys("new", 3);
+    put_all(&client.bucket("default"), &kept).await;
+    on(&original, &["backup", target]).await.ok();
+
+    let restored = start(1, 4).await;
+    let outcome = on(&restored, &["restore", target]).await.json();
+    assert_eq!(number(&outcome, "records"), 3);
+    assert_all_found(&restored.client().await, 1, &kept).await;
+}
+
 /// Runs a slow command until `has_progress`, and kills it.
 async fn interrupt(cluster: &Cluster, words: &[&str], has_progress: impl AsyncFn() -> Option<()>) {
     let mut command = program();

@@ -255,6 +255,7 @@ fn epoch() -> Epoch {
         }],
         history: vec![record()],
         metadata: Metadata {
+            was_restored: false,
             deleted: vec![cartwheel::key::BucketId(9)],
             users: cartwheel::auth::Users::default(),
             restoring: None,

@@ -50,7 +50,8 @@ impl Schema {
     /// Whether the value is of this type, as the page writes types.
     pub fn check(&self, value: &Value, of: &str) -> Result<(), String> {
         let wrong = || Err(format!("{value} is not {of}"));
-        if let Some(of) = of.strip_prefix('(').and_then(|of| of.strip_suffix(')')) {
+        let inner = of.strip_prefix('(').and_then(|of| of.strip_suffix(')'));
+        if let Some(of) = inner.filter(|inner| !inner.is_empty()) {
             return self.check(value, of);
         }
         if let Some(of) = of.strip_suffix(" or nil") {

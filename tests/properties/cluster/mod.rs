@@ -1,5 +1,4 @@
-//! The real coordinators, replicas and stores of a small cluster, on one key, with every message
-//! and every sync in the hands of the test.
+//! Real coordinators, replicas and stores on one key; the test controls every message and sync.
 
 mod clients;
 mod left_over;

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use cartwheel::membership::MemberState;
 use cartwheel::message::client::MemberChange;
 use cartwheel_client::{BucketPolicy, Client, NodeId, ValueType};
-use cartwheel_simulation::{ClientResult, Cluster, Mix, Simulation, millis, secs};
+use cartwheel_simulation::{ClientResult, Cluster, FaultKind, Mix, Simulation, millis, secs};
 use futures::TryStreamExt;
 
 /// What the acknowledged and the attempted writes allow in the end.
@@ -130,7 +130,12 @@ pub fn and_a_join(seed: u64) -> Simulation {
         .named("data types under faults")
         .nodes(4)
         .joining(1)
-        .faults(Mix::everyday().until(secs(20)))
+        // The promises are in the client's memory.
+        .faults(
+            Mix::everyday()
+                .weight(FaultKind::KillClient, 0)
+                .until(secs(20)),
+        )
         .configure(|config| {
             config.ring.partitions = 4;
             config.repair.interval_ms = 1000;

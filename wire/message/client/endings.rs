@@ -2,10 +2,10 @@
 
 use super::{
     BucketChange, BucketCreate, Delete, DeleteBatch, Get, GetBatch, JobsChange, LayoutCancel,
-    LayoutCommit, LayoutPlan, LayoutStage, List, Locate, MemberChange, Put, PutBatch, RequestError,
-    Scan, SliceLeaves, SliceRead, SliceWrite, Tombstone, UserChange,
+    LayoutCommit, LayoutPlan, LayoutStage, List, Locate, MemberChange, Put, PutBatch, RecordMerge,
+    RequestError, RestoreBegin, RestoreEnd, Scan, SliceLeaves, SliceRead, SliceWrite, Tombstone,
+    UserChange,
 };
-use super::{RecordMerge, RestoreBegin, RestoreEnd};
 use crate::message::hello::Hello;
 use crate::message::{Kind, Message};
 
@@ -15,13 +15,14 @@ impl RequestError {
     pub fn can_end(&self, kind: Kind) -> bool {
         // `RestoreBegin` creates buckets and users. `RestoreEnd` changes the settings of a job.
         match kind {
-            RestoreBegin::KIND => {
-                return self.can_end(BucketCreate::KIND) || self.can_end(UserChange::KIND);
-            }
-            RestoreEnd::KIND => return self.can_end(JobsChange::KIND),
-            RecordMerge::KIND if is_of_merges(self) => return true,
-            _ => {}
+            RestoreBegin::KIND => self.ends(BucketCreate::KIND) || self.ends(UserChange::KIND),
+            RestoreEnd::KIND => self.ends(JobsChange::KIND),
+            RecordMerge::KIND => is_of_merges(self) || self.ends(kind),
+            _ => self.ends(kind),
         }
+    }
+
+    fn ends(&self, kind: Kind) -> bool {
         match self {
             // A node of another version may not know the request's kind, or may not decode its body.
             Self::UnknownKind { .. } | Self::Malformed { .. } | Self::Other { .. } => true,
@@ -43,15 +44,7 @@ impl RequestError {
             Self::KeyLength { .. } => names_a_key(kind),
             Self::BadQuorum { .. } | Self::BadContext(_) => kind == Get::KIND || writes(kind),
             Self::QuorumUnreachable { .. } => {
-                writes(kind)
-                    || matches!(
-                        kind,
-                        Get::KIND
-                            | BucketCreate::KIND
-                            | BucketChange::KIND
-                            | JobsChange::KIND
-                            | UserChange::KIND
-                    )
+                writes(kind) || kind == Get::KIND || changes_metadata(kind)
             }
             Self::OwnersDown { .. } => names_a_key(kind) || lists(kind),
             Self::RecordTooLarge { .. }
@@ -65,26 +58,14 @@ impl RequestError {
             | Self::Outranked { .. } => writes(kind),
             Self::NotStored { .. } => writes(kind) || kind == SliceWrite::KIND,
             Self::DiskFull { .. } => matches!(kind, Put::KIND | SliceWrite::KIND),
-            Self::NotServing { .. } => {
-                writes(kind)
-                    || matches!(
-                        kind,
-                        Hello::KIND | SliceRead::KIND | SliceLeaves::KIND | SliceWrite::KIND
-                    )
-            }
+            Self::NotServing { .. } => writes(kind) || kind == Hello::KIND || is_of_slices(kind),
             Self::StoreFailed { .. } => {
                 writes(kind)
                     || is_voted_on(kind)
                     || matches!(kind, Tombstone::KIND | SliceRead::KIND | SliceWrite::KIND)
             }
             Self::LayoutUndecided { .. } => is_voted_on(kind),
-            Self::LayoutRefused { .. } => {
-                is_voted_on(kind)
-                    || matches!(
-                        kind,
-                        MemberChange::KIND | LayoutPlan::KIND | LayoutStage::KIND
-                    )
-            }
+            Self::LayoutRefused { .. } => is_voted_on(kind) || stages(kind),
             Self::ValueTooLarge { .. }
             | Self::AttributesTooLarge { .. }
             | Self::CounterOverflow { .. }
@@ -136,14 +117,24 @@ fn is_of_batches(kind: Kind) -> bool {
     matches!(kind, GetBatch::KIND | PutBatch::KIND | DeleteBatch::KIND)
 }
 
-fn is_voted_on(kind: Kind) -> bool {
+fn is_of_slices(kind: Kind) -> bool {
+    matches!(kind, SliceRead::KIND | SliceLeaves::KIND | SliceWrite::KIND)
+}
+
+fn stages(kind: Kind) -> bool {
     matches!(
         kind,
-        BucketCreate::KIND
-            | BucketChange::KIND
-            | JobsChange::KIND
-            | UserChange::KIND
-            | LayoutCommit::KIND
-            | LayoutCancel::KIND
+        MemberChange::KIND | LayoutPlan::KIND | LayoutStage::KIND
     )
+}
+
+fn changes_metadata(kind: Kind) -> bool {
+    matches!(
+        kind,
+        BucketCreate::KIND | BucketChange::KIND | JobsChange::KIND | UserChange::KIND
+    )
+}
+
+fn is_voted_on(kind: Kind) -> bool {
+    changes_metadata(kind) || matches!(kind, LayoutCommit::KIND | LayoutCancel::KIND)
 }

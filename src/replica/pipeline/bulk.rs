@@ -1,0 +1,60 @@
+//! The batches of bulk changes, and the index entries of records.
+
+use bytes::Bytes;
+
+use super::{OpenBatch, Pipeline};
+use crate::failpoints::{self, PlantedBug};
+use crate::replica::command::{Command, Effect, ReplicaReply};
+use crate::store::{Bulk, Durability, StoredKey, Ticket, index};
+use crate::time::WallTime;
+
+impl<A: Clone> Pipeline<A> {
+    /// Submits a bulk change with the changed leaves and clocks, and replies once it is synced. Returns its batch.
+    pub(in crate::replica) fn store_bulk(
+        &mut self,
+        command: &Command<A>,
+        bulk: Bulk,
+        effects: &mut Vec<Effect<A>>,
+    ) -> Ticket {
+        let ticket = self.batch_for(Durability::Synced, effects);
+        let committing = self.batches.entry(ticket).or_default();
+        committing.replies.push((
+            command.requester.clone(),
+            command.operation,
+            ReplicaReply::Stored(Ok(())),
+        ));
+        match &bulk {
+            Bulk::Ingest(table) if self.observed => committing.observed.clone_from(&table.records),
+            Bulk::Ingest(_) => {}
+            Bulk::Drop(slice) => self.cache.remove_partition(slice.partition),
+        }
+        if let Some(open) = &mut self.open {
+            if let Bulk::Ingest(table) = &bulk {
+                table.records.iter().for_each(|(key, record)| {
+                    index::update(&mut open.batch, key, None, Some(record))
+                });
+            }
+            open.batch.bulk = Some(bulk);
+        }
+        self.submit(effects);
+        ticket
+    }
+
+    pub(super) fn index(
+        &mut self,
+        key: &StoredKey,
+        expiry: Option<WallTime>,
+        record: Option<&Bytes>,
+    ) {
+        let Some(OpenBatch { batch, .. }) = &mut self.open else {
+            return;
+        };
+        if failpoints::is_planted(PlantedBug::IndexOutsideTheBatch) {
+            let late = self.late_entry.replace((key.clone(), record.cloned()));
+            return late
+                .into_iter()
+                .for_each(|(key, record)| index::update(batch, &key, None, record.as_ref()));
+        }
+        index::update(batch, key, expiry, record);
+    }
+}
