@@ -13,6 +13,7 @@ from cartwheel_client.testing import LocalCluster
 
 def test_the_api_keeps_to_its_document(tmp_path: Path) -> None:
     with LocalCluster(tmp_path / "cluster", nodes=1) as cluster:
+        cluster.create_bucket("updated")
         command = [
             str(Path(sys.executable).with_name("schemathesis")),
             f"--config-file={Path(__file__).resolve().with_name('schemathesis.toml')}",
