@@ -269,40 +269,46 @@ pub fn of_a_remove_beside_a_concurrent_add(seed: u64) -> Simulation {
 
 /// Each restart draws new origins, whose versions the owners fold while they all increment.
 pub fn of_a_counter_across_restarts(seed: u64) -> Simulation {
+    const RESTARTS: u64 = 14;
     let mut run = three_nodes(seed, "a counter across restarts");
-    for round in 0..5 {
+    for round in 0..RESTARTS {
         run = run
             .at(secs(6 + 4 * round), Fault::Kill(vec![1, 2, 3]))
             .at(secs(7 + 4 * round), Fault::Restart(vec![1, 2, 3]));
     }
-    run.configure(|config| config.repair.max_write_age_ms = 6000)
-        .client("alice", move |cluster| async move {
-            let (mut acknowledged, mut attempted) = (0, 0);
-            for time in [4, 9, 13, 17, 21, 25, 60, 61] {
-                cluster.until(secs(time)).await;
-                if attempted == 0 {
-                    create(&cluster, |policy| policy.value_type = ValueType::Counter).await?;
-                }
-                let nodes = [
-                    at(&cluster, 1).await,
-                    at(&cluster, 2).await,
-                    at(&cluster, 3).await,
-                ];
-                let outcomes = join_all(
-                    nodes
-                        .iter()
-                        .map(|node| node.counter("visits").add(1).send()),
-                )
-                .await;
-                attempted += 3;
-                acknowledged += outcomes.iter().filter(|outcome| outcome.is_ok()).count() as i64;
+    run.configure(|config| {
+        config.ring.partitions = 4;
+        config.repair.interval_ms = 500;
+        config.repair.max_write_age_ms = 6000;
+    })
+    .client("alice", move |cluster| async move {
+        let (mut acknowledged, mut attempted) = (0, 0);
+        let lives = (1..=RESTARTS).map(|life| 5 + 4 * life);
+        for time in [4].into_iter().chain(lives).chain([100, 101]) {
+            cluster.until(secs(time)).await;
+            if attempted == 0 {
+                create(&cluster, |policy| policy.value_type = ValueType::Counter).await?;
             }
-            let total = at(&cluster, 2).await.counter("visits").get().await?;
-            if !(acknowledged..=attempted).contains(&total) || acknowledged < 18 {
-                cluster.fail(format!(
-                    "the total is {total} after {acknowledged} of {attempted} increments"
-                ));
-            }
-            Ok(())
-        })
+            let nodes = [
+                at(&cluster, 1).await,
+                at(&cluster, 2).await,
+                at(&cluster, 3).await,
+            ];
+            let outcomes = join_all(
+                nodes
+                    .iter()
+                    .map(|node| node.counter("visits").add(1).send()),
+            )
+            .await;
+            attempted += 3;
+            acknowledged += outcomes.iter().filter(|outcome| outcome.is_ok()).count() as i64;
+        }
+        let total = at(&cluster, 2).await.counter("visits").get().await?;
+        if !(acknowledged..=attempted).contains(&total) || acknowledged < 18 {
+            cluster.fail(format!(
+                "the total is {total} after {acknowledged} of {attempted} increments"
+            ));
+        }
+        Ok(())
+    })
 }

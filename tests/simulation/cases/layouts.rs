@@ -6,6 +6,7 @@ use cartwheel::bucket::{Bucket, BucketDurability};
 use cartwheel::membership::MemberState;
 use cartwheel::message::client::{MemberChange, PeerStatus};
 use cartwheel::node::NodeId;
+use cartwheel_client::{JobChange, JobKind};
 use cartwheel_simulation::{
     ClientResult, Cluster, Fault, Simulation, change_member, links, millis, secs,
 };
@@ -105,7 +106,7 @@ pub fn whose_new_owner_was_a_fallback(seed: u64) -> Simulation {
 /// (decision 49).
 pub fn for_which_two_halves_vote(seed: u64) -> Simulation {
     let first = links(&[1], &[4, 5]);
-    let second = links(&[1], &[2, 3]);
+
     Simulation::from_seed(seed)
         .named("layouts for which two halves vote")
         .nodes(5)
@@ -116,17 +117,17 @@ pub fn for_which_two_halves_vote(seed: u64) -> Simulation {
         .client("alice", |cluster| async move {
             cluster.until(secs(12)).await;
             commit(&cluster, (1, 5), secs(13)).await;
-            cluster.until(millis(15_200)).await;
+            // The slow links have not yet told node 3 the outcome of its vote.
+            cluster.crash(&[1, 2]);
+            cluster.sleep(secs(1)).await;
             commit(&cluster, (4, 2), secs(30)).await;
             cluster.until(secs(150)).await;
             Ok(())
         })
         .at(secs(8), Fault::Cut(first.clone()))
-        .at(millis(14_200), Fault::Cut(second.clone()))
-        .at(millis(14_200), Fault::Crash(vec![2]))
+        .at(secs(8), Fault::SlowLinks(links(&[1], &[2, 3]), millis(50)))
         .at(secs(40), Fault::Mend(first))
-        .at(secs(40), Fault::Mend(second))
-        .at(secs(40), Fault::Restart(vec![2]))
+        .at(secs(40), Fault::Restart(vec![1, 2]))
         .at_most(secs(300))
 }
 
@@ -157,12 +158,17 @@ pub fn whose_old_owners_are_slow(seed: u64) -> Simulation {
         .client("operator", |cluster| async move {
             cluster.until(secs(4)).await;
             let client = cluster.client_of([4], 0).await;
+            let rebalance = |change| client.unrecorded().change_jobs(JobKind::Rebalance, change);
+            // Without data the change would end between two puts.
+            rebalance(JobChange::Pause).await?;
             for node in [2, 3].map(NodeId) {
                 let state = MemberState::Leaving;
                 let change = MemberChange { node, state };
                 client.unrecorded().change_member(change).await?;
             }
             client.unrecorded().force_layout().await?;
+            cluster.until(secs(15)).await;
+            rebalance(JobChange::Resume).await?;
             Ok(())
         })
         .client("alice", |cluster| async move {

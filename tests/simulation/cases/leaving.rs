@@ -50,8 +50,19 @@ pub fn beside_a_removed_and_a_wiped_owner(seed: u64) -> Simulation {
             };
             let (left, removed) = tokio::join!(leaves, removes);
             removed?;
-            left
+            left?;
+            cluster.until(secs(70)).await;
+            let wiped = cluster.client_of([2], 0).await;
+            match wiped.unrecorded().repair().await?.is_rebuilding {
+                true => Err("the rebuild waits for the removed owner".into()),
+                false => Ok(()),
+            }
         })
+        // Without slow links, a change without data would end before the faults.
+        .at(
+            secs(4),
+            Fault::SlowLinks(links(&[1, 2], &[3, 4, 5]), millis(120)),
+        )
         .at(secs(6), Fault::Crash(vec![1]))
         .at(secs(6), Fault::Wipe(2))
         .at(secs(7), Fault::Restart(vec![2]))

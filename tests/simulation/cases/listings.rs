@@ -53,6 +53,8 @@ async fn carol(cluster: Cluster) -> ClientResult {
     for key in 0..KEYS {
         wishes.put(format!("wish-{key}"), "tea").await?;
     }
+    // A listing reads only the Merkle leaves with keys of its bucket, so these need keys of another bucket too.
+    super::slow_exchanges::fill(client.unrecorded()).await?;
     list_all(&cluster, 1, 3).await
 }
 

@@ -3,7 +3,7 @@
 use std::num::NonZeroU64;
 
 use cartwheel::membership::MemberState;
-use cartwheel::message::client::MemberChange;
+use cartwheel::message::client::{JobState, MemberChange};
 use cartwheel_client::{BucketPolicy, Client, JobChange, JobKind, NodeId, PutItem};
 use cartwheel_simulation::{ClientResult, Cluster, Simulation, secs};
 
@@ -51,6 +51,14 @@ async fn cancel_and_commit_again(cluster: Cluster) -> ClientResult {
     cluster.until(secs(16)).await;
     client.cancel_layout().await?;
     cluster.until(secs(28)).await;
+    let joiner = cluster.client_of([2], 0).await;
+    let jobs = joiner.unrecorded().jobs().await?.jobs;
+    if jobs
+        .iter()
+        .any(|job| job.kind == JobKind::Rebalance && job.state != JobState::Idle)
+    {
+        cluster.fail("the transfer goes on after the cancel");
+    }
     join(client).await?;
     cluster.until(secs(31)).await;
     client
