@@ -20,6 +20,8 @@ pub enum BackupError {
     Unfinished { file: String },
     #[error("{location} has no backup")]
     NoBackup { location: String },
+    #[error("{location} has no backup {id}: `cartwheel backup list` shows the ids")]
+    UnknownBackup { location: String, id: String },
     #[error("{location} has the backups of cluster {cluster}: choose another directory or prefix")]
     OtherCluster { location: String, cluster: String },
     #[error(

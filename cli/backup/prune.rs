@@ -21,7 +21,8 @@ pub struct Pruned {
     pub freed_bytes: u64,
 }
 
-/// Keeps the newest `keep` complete backups, all newer backups, and backups that may be running.
+/// Keeps the newest `keep` complete backups, all newer backups, and backups that may be running. Removes nothing if
+/// a kept backup lacks a file.
 pub async fn prune(repository: &Repository, keep: u32) -> Result<Pruned, BackupError> {
     // A backup saves its manifest before its first segment. So the files are listed first: the manifest of every listed
     // file is then in the list of backups.
@@ -49,6 +50,10 @@ pub async fn prune(repository: &Repository, keep: u32) -> Result<Pruned, BackupE
             pruned.removed.push(id);
             continue;
         };
+        // An older backup may be the only one that can be restored.
+        if manifest.is_finished {
+            repository.check_files(&manifest).await?;
+        }
         complete += u32::from(manifest.is_finished && !manifest.is_best_effort);
         unfinished.extend((!manifest.is_finished).then(|| id.clone()));
         manifest

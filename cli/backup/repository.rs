@@ -65,10 +65,16 @@ impl Repository {
     /// The finished backup with this id, or the newest one. A damaged manifest is an error, and never a reason to
     /// choose an older backup in silence.
     pub async fn finished(&self, id: Option<&str>) -> Result<Manifest, BackupError> {
-        let ids = match id {
-            Some(id) => vec![id.to_owned()],
-            None => self.backups().await?,
-        };
+        let mut ids = self.backups().await?;
+        if let Some(id) = id {
+            ids.retain(|known| known == id);
+            if ids.is_empty() {
+                return Err(BackupError::UnknownBackup {
+                    location: self.name.clone(),
+                    id: id.to_owned(),
+                });
+            }
+        }
         let mut unfinished = Vec::new();
         for id in ids {
             let manifest = self.manifest(&id).await?;

@@ -186,6 +186,15 @@ async fn an_incremental_backup_survives_pruning_and_restores_into_another_partit
     assert!((5..20).contains(&number(&next, "records")), "{next}");
     assert_eq!(next["reused_bytes"], first["bytes"]);
 
+    let segments = files(
+        repository.path(),
+        &format!("segments/{}", next["backup"].as_str().unwrap()),
+    );
+    let (segment, bytes) = segments.first_key_value().unwrap();
+    fs::remove_file(segment).unwrap();
+    let refused = on(&original, &["backup", "prune", target, "--keep", "1"]).await;
+    assert!(refused.failed(3).contains(".segment is missing"));
+    fs::write(segment, bytes).unwrap();
     let pruned = on(&original, &["backup", "prune", target, "--keep", "1"])
         .await
         .json();

@@ -124,7 +124,7 @@ async fn a_backup_in_an_s3_bucket_is_continued_pruned_and_restored() {
         first["backup"].as_str().unwrap(),
     ])
     .await;
-    assert!(removed.failed(3).contains(".manifest is missing"));
+    assert!(removed.failed(3).contains("has no backup 2"));
     garage
         .cartwheel(&restored, SECRET, &["restore", TARGET])
         .await
