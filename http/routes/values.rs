@@ -68,7 +68,10 @@ impl Elements {
 
 /// A key or an element of a set: as text, or in base64 if it is not UTF-8.
 #[derive(Serialize, Deserialize, JsonSchema)]
-#[serde(untagged)]
+#[serde(
+    untagged,
+    expecting = "expected a string, or an object with the field `base64`"
+)]
 pub enum JsonKey {
     Text(String),
     Binary { base64: String },

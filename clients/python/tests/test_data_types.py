@@ -63,6 +63,7 @@ def test_scans(endpoints: Any) -> None:
         assert entries == [(name, name) for name in names]
         top = files.scan_page(delimiter="/")
         assert (top.keys, top.prefixes) == ([b"a", b"c"], [b"b/"])
+        assert list(files.scan(delimiter="/", reverse=True)) == [b"c", b"b/", b"a"]
         with pytest.raises(NotOrdered):
             client.bucket("default").scan_page()
 

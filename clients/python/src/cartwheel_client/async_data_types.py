@@ -85,10 +85,12 @@ class AsyncDataTypes(Generic[T]):
         """
         return await self._run(scan.page(self._operations, options, cursor, limit, delimiter))
 
-    async def scan(self, **options: Unpack[ScanOptions]) -> AsyncIterator[bytes]:
-        """Yields keys of an ordered bucket in byte order."""
-        async for page in self._pages(scan.KEYS_MAX, options):
-            for key in page.keys:
+    async def scan(
+        self, *, delimiter: Key = b"", **options: Unpack[ScanOptions]
+    ) -> AsyncIterator[bytes]:
+        """Yields keys of an ordered bucket in byte order; with `delimiter`, common prefixes too."""
+        async for page in self._pages(scan.KEYS_MAX, options, delimiter):
+            for key in scan.in_order(page, options):
                 yield key
 
     async def scan_entries(
@@ -99,10 +101,12 @@ class AsyncDataTypes(Generic[T]):
             for entry in await self._run(scan.entries(self._operations, page.keys, options)):
                 yield entry
 
-    async def _pages(self, limit: int, options: ScanOptions) -> AsyncIterator[ScanPage]:
+    async def _pages(
+        self, limit: int, options: ScanOptions, delimiter: Key = b""
+    ) -> AsyncIterator[ScanPage]:
         cursor = b""
         while True:
-            page = await self.scan_page(cursor=cursor, limit=limit, **options)
+            page = await self.scan_page(cursor=cursor, limit=limit, delimiter=delimiter, **options)
             yield page
             if not (cursor := page.next):
                 return

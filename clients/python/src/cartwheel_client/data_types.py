@@ -85,20 +85,20 @@ class DataTypes(Generic[T]):
         """
         return self._run(scan.page(self._operations, options, cursor, limit, delimiter))
 
-    def scan(self, **options: Unpack[ScanOptions]) -> Iterator[bytes]:
-        """Yields keys of an ordered bucket in byte order."""
-        for page in self._pages(scan.KEYS_MAX, options):
-            yield from page.keys
+    def scan(self, *, delimiter: Key = b"", **options: Unpack[ScanOptions]) -> Iterator[bytes]:
+        """Yields keys of an ordered bucket in byte order; with `delimiter`, common prefixes too."""
+        for page in self._pages(scan.KEYS_MAX, options, delimiter):
+            yield from scan.in_order(page, options)
 
     def scan_entries(self, **options: Unpack[ScanOptions]) -> Iterator[tuple[bytes, Object[T]]]:
         """Like `scan`, with the values of each key. A key that has just vanished is left out."""
         for page in self._pages(scan.ENTRIES_MAX, options):
             yield from self._run(scan.entries(self._operations, page.keys, options))
 
-    def _pages(self, limit: int, options: ScanOptions) -> Iterator[ScanPage]:
+    def _pages(self, limit: int, options: ScanOptions, delimiter: Key = b"") -> Iterator[ScanPage]:
         cursor = b""
         while True:
-            page = self.scan_page(cursor=cursor, limit=limit, **options)
+            page = self.scan_page(cursor=cursor, limit=limit, delimiter=delimiter, **options)
             yield page
             if not (cursor := page.next):
                 return

@@ -35,3 +35,8 @@ def entries(
     """Reads the keys, and leaves out the keys that no longer have a value."""
     objects = yield from operations.get_many(keys, {"timeout": options.get("timeout")})
     return [(key, found) for key, found in zip(keys, objects, strict=True) if found.values]
+
+
+def in_order(listed: ScanPage, options: Options) -> list[bytes]:
+    """The keys and the common prefixes of a page, in the order of the scan."""
+    return sorted([*listed.keys, *listed.prefixes], reverse=bool(options.get("reverse")))
