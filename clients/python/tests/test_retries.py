@@ -262,3 +262,13 @@ def test_update_gives_up(connect: Connect, fake: Fake) -> None:
     with pytest.raises(cw.TooManySiblings):
         connect(node.endpoint).bucket("b").update("k", b"".join, lambda _: b"v")
     assert len(node.requests) == 1 + 8
+
+
+def test_the_first_item_of_a_batch_is_asked_again_if_it_did_not_fit(
+    fake: Fake, connect: Connect
+) -> None:
+    too_large = {"Err": error("FixRequest", "AnswerTooLarge", 11, 10)}
+    a, b = ({"Ok": [[[value, None]], b"read", None, False]} for value in (b"a", b"b"))
+    node = fake(reply([[too_large, b]]), reply([[a]]))
+    read = connect(node.endpoint).bucket("b").get_many(["a", "b"])
+    assert [one.value() for one in read] == [b"a", b"b"]

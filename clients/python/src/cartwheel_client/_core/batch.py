@@ -42,6 +42,10 @@ def _split(items: Sequence[Read | Write]) -> Iterator[Sequence[Read | Write]]:
         yield items[start:]
 
 
+def _did_not_fit(reply: object) -> bool:
+    return isinstance(reply, Refusal) and reply.name == "AnswerTooLarge"
+
+
 class _Part(Generic[T]):
     """The items of one frame. A failed attempt of the frame counts for each item that was in it."""
 
@@ -93,10 +97,12 @@ class _Part(Generic[T]):
         """Settles what it can, and returns the pause before the next round if there is one."""
         asked, self._open = self._open, []
         temporary = []
+        # A node fills its reply in the order in which the items end, so any item may be left out.
+        may_shrink = not all(map(_did_not_fit, replies))
         for index, reply in zip(asked, replies, strict=True):
             if not isinstance(reply, Refusal):
                 self._settled[index] = reply
-            elif self._refused(index, reply, may_shrink=index != asked[0]):
+            elif self._refused(index, reply, may_shrink=may_shrink):
                 self._open.append(index)
                 temporary += [reply] if refusals.is_worth_a_retry(reply) else []
         if temporary:
@@ -110,8 +116,7 @@ class _Part(Generic[T]):
         failed.append(
             self._attempts.note(endpoint, refusals.failure(refusal), may_be_applied=is_open)
         )
-        # The reply to the first item always fits, so these rounds end.
-        did_not_fit = refusal.name == "AnswerTooLarge" and may_shrink
+        did_not_fit = _did_not_fit(refusal) and may_shrink
         if did_not_fit or self._items[index].restamp(refusal) or refusals.is_worth_a_retry(refusal):
             return True
         self._settled[index] = error_of(failed)
