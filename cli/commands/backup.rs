@@ -36,7 +36,7 @@ pub struct Backup {
     /// Back up even if acknowledged writes may be only on nodes that are down
     #[arg(long)]
     best_effort: bool,
-    /// Give up if hinted handoff and repair take longer than this many seconds
+    /// Timeout of the hinted handoff and repair that precede the backup
     #[arg(long, value_name = "SECONDS", default_value_t = 3600, value_parser = whole_number::from::<u64>(1))]
     prepare_timeout: u64,
 }
@@ -164,6 +164,9 @@ async fn list(location: &str, format: Option<Format>) -> Result<(), Failure> {
             }
             Err(error) => return Err(error.into()),
         }
+    }
+    if backups.is_empty() && outcome.is_ok() {
+        output::note(&format!("{location} has no backup"));
     }
     output::show(format, &backups, |backups| {
         let mut table = output::table(&["backup", "state", "buckets", "files", "size"]);

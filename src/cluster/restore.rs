@@ -76,7 +76,7 @@ impl Ring {
         Ok((next != epoch.metadata).then(|| epoch.revised(|metadata| *metadata = next)))
     }
 
-    /// The layout after the restore of this backup; `None` if that restore is not under way.
+    /// The layout after the restore of this backup; `None` if that restore is not in progress.
     pub fn without_restore(&self, backup: &str) -> Option<Epoch> {
         let epoch = &self.layout.state().epoch;
         let end = |metadata: &mut Metadata| {
