@@ -5,7 +5,7 @@ use bytes::Bytes;
 use cartwheel::message::client::QuorumOptions;
 use cartwheel::quorum::QuorumKind;
 use cartwheel::time::WallTime;
-use hyper::header::{ETAG, HeaderValue};
+use hyper::header::{ETAG, HeaderName, HeaderValue};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -18,6 +18,10 @@ pub const CONTEXT: &str = "cartwheel-context";
 
 /// The cluster time in milliseconds since 1970: of a response, or the client's timestamp of a write.
 pub const TIME: &str = "cartwheel-time";
+
+// A name that is given as text is parsed and copied for each response.
+static CONTEXT_NAME: HeaderName = HeaderName::from_static(CONTEXT);
+static TIME_NAME: HeaderName = HeaderName::from_static(TIME);
 
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -103,31 +107,36 @@ pub fn context_of(call: &Call<'_>) -> Result<Bytes, Problem> {
 }
 
 pub fn with_context(mut response: Response, context: &[u8]) -> Response {
-    let text = BASE64_STANDARD.encode(context);
-    let has_value = !response.status().is_client_error();
-    if let Some(tag) = HeaderValue::try_from(format!("\"{text}\""))
-        .ok()
-        .filter(|_| has_value)
+    let mut tag = String::with_capacity(context.len().div_ceil(3) * 4 + 2);
+    tag.push('"');
+    BASE64_STANDARD.encode_string(context, &mut tag);
+    tag.push('"');
+    let tag = Bytes::from(tag);
+    if let Ok(text) = HeaderValue::from_maybe_shared(tag.slice(1..tag.len() - 1)) {
+        response.headers_mut().insert(CONTEXT_NAME.clone(), text);
+    }
+    if let Ok(tag) = HeaderValue::from_maybe_shared(tag)
+        && !response.status().is_client_error()
     {
         response.headers_mut().insert(ETAG, tag);
-    }
-    if let Ok(value) = HeaderValue::try_from(text) {
-        response.headers_mut().insert(CONTEXT, value);
     }
     response
 }
 
 /// The timestamp that the client has given to a write.
 pub fn time_of(call: &Call<'_>) -> Result<Option<WallTime>, Problem> {
-    let time = call.header(TIME)?.map(|text| text.parse().map(WallTime));
+    let text = call.header(TIME)?.filter(|text| *text != "arrival");
+    let time = text.map(|text| text.parse().map(WallTime));
     time.transpose().map_err(|_| {
         Problem::bad_request(
-            "Cartwheel-Time is not a number of milliseconds: copy it from a response",
+            "Cartwheel-Time is neither `arrival` nor a number of milliseconds: copy the time from a response",
         )
     })
 }
 
 pub fn with_time(mut response: Response, WallTime(time_ms): WallTime) -> Response {
-    response.headers_mut().insert(TIME, time_ms.into());
+    response
+        .headers_mut()
+        .insert(TIME_NAME.clone(), time_ms.into());
     response
 }

@@ -1,14 +1,14 @@
 //! Writes of the key-value API.
 //!
-//! A write without the header `Cartwheel-Time` is stamped on arrival: the node acts as the client of decision 72, but
-//! only while the real client waits.
+//! A write without a timestamp in the header `Cartwheel-Time` is stamped on arrival: the node acts as the client of
+//! decision 72, but only while the real client waits.
 
 use bytes::Bytes;
 use cartwheel::coordination::KeyRequest;
 use cartwheel::limits::VALUE_LEN_CEILING;
 use cartwheel::message::Message;
-use cartwheel::message::client::{ClientReply, Delete, Put, RequestError};
-use cartwheel_wire::version::{Attributes, Issued, RequestId, Stamp, write_id};
+use cartwheel::message::client::{ClientReply, Condition, Delete, Put, RequestError};
+use cartwheel_wire::version::{Attributes, ConflictRule, Issued, RequestId, Stamp, write_id};
 use hyper::{Method, StatusCode};
 use xxhash_rust::xxh3::xxh3_128_with_seed;
 
@@ -34,7 +34,8 @@ pub fn routes() -> Vec<Route> {
                 IDEMPOTENCY_KEY,
                 "A unique text: requests with the same text, key, context, value and Cartwheel-Time are one write.",
             )
-            .header(TIME, "The write's timestamp, from the header Cartwheel-Time of a response of the last minute. In a last-writer-wins bucket, a delayed write then loses to later writes, with status 409.")
+            .header(TIME, "Required for a write without If-Match to a last-writer-wins bucket: the header Cartwheel-Time of a response of the last minute, so that a delayed write loses to later writes, with status 409. Or `arrival`, if a delayed write may replace later writes.")
+            .responds(428, "The write needs the header that the error names.", None)
             .responds(
                 204,
                 "Acknowledged; the header Cartwheel-Context covers the write.",
@@ -66,6 +67,7 @@ async fn put(mut call: Call<'_>) -> Result<Response, Problem> {
         })
     };
     let (condition, context) = condition_and_context(&call)?;
+    check_time(&call, condition)?;
     let mut put = Put {
         bucket: call.bucket.clone(),
         key: query.key(&call)?,
@@ -94,6 +96,7 @@ async fn delete(call: Call<'_>) -> Result<Response, Problem> {
     check_headers(&call)?;
     let query: KeyQuery = call.query()?;
     let (condition, context) = condition_and_context(&call)?;
+    check_time(&call, condition)?;
     let mut delete = Delete {
         bucket: call.bucket.clone(),
         key: query.key(&call)?,
@@ -126,6 +129,26 @@ pub fn check_headers(call: &Call<'_>) -> Result<(), Problem> {
         ))),
         None => Ok(()),
     }
+}
+
+/// A node can't tell how long a write was delayed in a proxy or a network partition, so only the client may choose the
+/// time of arrival as the timestamp. `If-Match` fails after a later write, and needs no timestamp; `If-None-Match`
+/// holds again after a delete.
+fn check_time(call: &Call<'_>, condition: Option<Condition>) -> Result<(), Problem> {
+    let bucket = call.gateway.bucket(&call.bucket);
+    let is_lww = bucket.is_some_and(|bucket| bucket.conflict == ConflictRule::Lww);
+    if !is_lww || condition == Some(Condition::Unchanged) || call.head.headers.contains_key(TIME) {
+        return Ok(());
+    }
+    Err(Problem::new(
+        StatusCode::PRECONDITION_REQUIRED,
+        "TimeRequired",
+        format!(
+            "the bucket {} is last-writer-wins: add the header `Cartwheel-Time: {}` (every response has the time), or `Cartwheel-Time: arrival` if a delayed write may replace later writes",
+            call.bucket,
+            call.gateway.time().0
+        ),
+    ))
 }
 
 pub fn issue(call: &Call<'_>) -> Result<Issued, Problem> {

@@ -126,7 +126,12 @@ async fn errors_are_problem_documents_and_the_last_writer_wins() {
     .await;
     assert_eq!(created.json()["bucket"]["w"], 3);
     for value in ["z", "a", "m", "b"] {
-        http("PUT /v1/buckets/cache/keys/k", &[], value).await;
+        http(
+            "PUT /v1/buckets/cache/keys/k",
+            &["Cartwheel-Time: arrival"],
+            value,
+        )
+        .await;
         assert_eq!(
             http("GET /v1/buckets/cache/keys/k", &[], "").await.body,
             value.as_bytes()

@@ -10,6 +10,7 @@ use crate::http::{Reply, address_of, send};
 use crate::secure::{Secure, eventually};
 
 const KEY: &str = "/v1/buckets/cache/keys/k";
+const ARRIVAL: &str = "Cartwheel-Time: arrival";
 
 /// A cluster with the last-writer-wins bucket `cache`.
 struct Cache<'a, C>(&'a Cluster, C);
@@ -23,8 +24,10 @@ impl<'a, C: Connect> Cache<'a, C> {
         );
         cache.send(1, "POST /api/v1/buckets", &json, policy).await;
         for node in 1..=3 {
-            eventually(async || (cache.put(node, &[], "first").await.status == 204).then_some(()))
-                .await;
+            eventually(async || {
+                (cache.put(node, &[ARRIVAL], "first").await.status == 204).then_some(())
+            })
+            .await;
         }
         cache
     }
@@ -56,8 +59,9 @@ impl<'a, C: Connect> Cache<'a, C> {
             .await
             .unwrap();
         self.0.freeze(3).await;
-        let put =
-            format!("PUT {KEY} HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9\r\n\r\nabandoned");
+        let put = format!(
+            "PUT {KEY} HTTP/1.1\r\nHost: localhost\r\n{ARRIVAL}\r\nContent-Length: 9\r\n\r\nabandoned"
+        );
         // hyper often notices the close by itself, but never behind the bytes of a second request.
         streams
             .write
@@ -67,7 +71,8 @@ impl<'a, C: Connect> Cache<'a, C> {
         streams.write.flush().await.unwrap();
         // Like most clients after a timeout, this one sends no closing alert of TLS.
         drop(streams);
-        eventually(async || (self.put(1, &[], "later").await.status == 204).then_some(())).await;
+        eventually(async || (self.put(1, &[ARRIVAL], "later").await.status == 204).then_some(()))
+            .await;
         self.0.signal(3, "CONT").await;
         self.send(3, "GET /health/live", &[], "").await;
         // No event shows that a write is not applied, so watch for a while.
@@ -98,7 +103,7 @@ async fn a_write_keeps_the_timestamp_of_its_client() {
     let cluster = Cluster::start().await;
     let cache = Cache::create(&cluster, TcpConnect).await;
     let (early, id) = (cache.stamp(-100).await, "Idempotency-Key: one");
-    cache.put(1, &[], "later").await;
+    cache.put(1, &[ARRIVAL], "later").await;
     let delayed = cache.put(2, &[&early, id], "delayed").await;
     assert_eq!(delayed.problem(), "409 Outranked");
     assert_eq!(cache.get().await.body, b"later");
@@ -122,7 +127,28 @@ async fn a_put_with_an_idempotency_key_wins_over_an_earlier_put_by_a_fast_clock(
     let cluster = Cluster::start().await;
     let cache = Cache::create(&cluster, TcpConnect).await;
     let fast = cache.put(1, &[&cache.stamp(400).await], "earlier").await;
-    let keyed = cache.put(1, &["Idempotency-Key: one"], "later").await;
+    let keyed = cache
+        .put(1, &[ARRIVAL, "Idempotency-Key: one"], "later")
+        .await;
     assert_eq!((fast.status, keyed.status), (204, 204));
     assert_eq!(cache.get().await.body, b"later");
+}
+
+#[tokio::test]
+async fn a_write_without_a_time_is_refused_unless_it_has_if_match() {
+    let cluster = Cluster::start().await;
+    let cache = Cache::create(&cluster, TcpConnect).await;
+    let put = cache.put(1, &[], "delayed").await;
+    let delete = cache.send(1, &format!("DELETE {KEY}"), &[], "").await;
+    let create = cache.put(1, &["If-None-Match: *"], "delayed").await;
+    assert_eq!(
+        [put.problem(), delete.problem(), create.problem()],
+        ["428 TimeRequired"; 3]
+    );
+    let read = cache.get().await;
+    assert_eq!(read.body, b"first");
+
+    let condition = format!("If-Match: {}", read.header("etag"));
+    assert_eq!(cache.put(1, &[&condition], "second").await.status, 204);
+    assert_eq!(cache.put(1, &[&condition], "delayed").await.status, 412);
 }
