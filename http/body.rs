@@ -110,6 +110,8 @@ pub fn response(
 ) -> Response {
     let mut response = Response::new(Full::new(body.into()));
     *response.status_mut() = status;
+    // The response to a get has seven headers, one more than fit by default.
+    response.headers_mut().reserve(8);
     response.headers_mut().insert(
         hyper::header::CONTENT_TYPE,
         hyper::header::HeaderValue::from_static(content_type),

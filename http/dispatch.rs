@@ -47,12 +47,11 @@ impl Peer {
         };
         let (header, caller) = match self.login.take().filter(is_valid) {
             Some(known) => known,
-            None => (
-                header.cloned(),
-                gateway
-                    .login(self.address, &self.security, login(headers)?)
-                    .await?,
-            ),
+            None => {
+                // Boxed, so that the future of every request does not have the size of a login.
+                let login = Box::pin(gateway.login(self.address, &self.security, login(headers)?));
+                (header.cloned(), login.await?)
+            }
         };
         self.login.replace(Some((header, caller.clone())));
         Ok(caller)
@@ -112,7 +111,7 @@ async fn dispatch(
         gateway,
         &caller,
         kind,
-        route.path.contains("{bucket}").then_some(&bucket),
+        route.has_bucket().then_some(&bucket),
     )?;
     let is_key_value = path.starts_with("/v1/");
     let handled = handler(Call {

@@ -18,6 +18,8 @@ pub struct Route {
     pub method: Method,
     /// The path, with `{bucket}` for one segment and `{key}` for the rest.
     pub path: &'static str,
+    /// The path before and after `{bucket}`.
+    around_bucket: Option<(&'static str, &'static str)>,
     pub summary: &'static str,
     pub action: Action,
     pub query: Option<SchemaOf>,
@@ -62,6 +64,7 @@ impl Route {
         Self {
             method,
             path,
+            around_bucket: path.split_once("{bucket}"),
             summary,
             action,
             query: None,
@@ -69,6 +72,10 @@ impl Route {
             body: None,
             responses: Vec::new(),
         }
+    }
+
+    pub fn has_bucket(&self) -> bool {
+        self.around_bucket.is_some()
     }
 
     pub fn query<Q: JsonSchema>(self) -> Self {
@@ -103,7 +110,7 @@ impl Route {
 
     /// The bucket and key of a path of this route, still percent-encoded.
     pub fn parameters<'a>(&self, path: &'a str) -> Option<(&'a str, &'a str)> {
-        let (bucket, pattern, rest) = match self.path.split_once("{bucket}") {
+        let (bucket, pattern, rest) = match self.around_bucket {
             Some((before, after)) => {
                 let rest = path.strip_prefix(before)?;
                 let (bucket, rest) = rest.split_at(rest.find('/')?);
