@@ -22,6 +22,7 @@ mod format;
 mod health;
 mod ingestion;
 mod journal;
+mod level_0;
 mod library;
 mod log_check;
 mod loss;

@@ -18,6 +18,7 @@ use crate::commit::{COMMIT_QUEUE_MAX, Command, Committing, Queued};
 use crate::disk_watch::DiskWatch;
 use crate::engine::Engine;
 use crate::health::Health;
+use crate::level_0::Limits;
 use crate::library::Library;
 use crate::readers::{LOADS_TOGETHER, Load, READ_QUEUE_MAX, READERS, Reader, Request, Wanted};
 use crate::staging::{self, STAGED_BYTES_MIN, STAGING_QUEUE_MAX};
@@ -98,6 +99,8 @@ impl RocksStore {
         let (extensions, accept) = (&options.extensions, options.accept_lost_writes);
         let engine = Engine::open(&path, resources, extensions, lock, accept)?;
         let engine = Arc::new(engine);
+        // Before the first write, which a crowded level 0 would stall.
+        let limits = Limits::at_opening(&engine);
         let identity = creation::identity(&engine, &path, wanted, &options.settings)?;
         format::record(&path)?;
         let partitions = options.settings.partitions;
@@ -111,7 +114,7 @@ impl RocksStore {
             path: path.clone(),
             source,
         })?;
-        Self::start(engine, identity, partitions, Arc::new(disk))
+        Self::start(engine, limits, identity, partitions, Arc::new(disk))
             .map_err(|source| OpenError::Io { path, source })
     }
 
@@ -148,6 +151,7 @@ impl RocksStore {
 
     fn start(
         engine: Arc<Engine>,
+        limits: Limits,
         identity: Identity,
         partitions: u32,
         disk: Arc<DiskWatch>,
@@ -168,7 +172,9 @@ impl RocksStore {
             threads.push(spawn("reader", || reader.run())?);
         }
         let ((tables, wanted), own) = (sync_channel(STAGING_QUEUE_MAX), Arc::clone(&engine));
-        threads.push(spawn("staging", move || staging::run(&own, &wanted))?);
+        threads.push(spawn("staging", move || {
+            staging::run(&own, limits, &wanted)
+        })?);
         let ((open, closed), own) = (sync_channel(0), Arc::clone(&engine));
         let reclaiming = spawn("reclaim", move || reclaim::run(&own, partitions, &closed))?;
         let ((watches, ended), watch) = (sync_channel(0), Arc::clone(&disk));

@@ -1,6 +1,6 @@
 //! The thread that writes table files, so that neither a shard nor the commit thread waits for them.
 
-use std::sync::mpsc::Receiver;
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::thread;
 use std::time::Duration;
 
@@ -8,6 +8,7 @@ use cartwheel::store::{Table, successor};
 
 use crate::engine::Engine;
 use crate::ingestion::StagedFile;
+use crate::level_0::{Limits, QUIET};
 
 /// Smaller tables go through the log: an ingestion costs four syncs, and leaves a file.
 pub(crate) const STAGED_BYTES_MIN: usize = 256 * 1024;
@@ -22,23 +23,34 @@ const FLUSH_POLLS_MAX: usize = 250;
 /// A table and its receiver; `None` ends the thread.
 pub(crate) type Request = Option<(Table, Box<dyn FnOnce(Table) + Send>)>;
 
-pub(crate) fn run(engine: &Engine, requests: &Receiver<Request>) {
-    for (number, (mut table, staged)) in (0..).zip(requests.iter().map_while(|request| request)) {
-        if is_in_memtable(engine, &table) {
-            // A failed flush fails the store, which the next write reports.
-            let _ = engine.flush_soon();
-        }
-        match StagedFile::write(engine.path(), &table, number) {
-            Ok(file) => table.file = Some(Box::new(file)),
-            Err(error) => {
-                tracing::warn!(%error, "could not write a table file: its records go through the log")
+pub(crate) fn run(engine: &Engine, mut limits: Limits, requests: &Receiver<Request>) {
+    for number in 0.. {
+        match requests.recv_timeout(QUIET) {
+            Ok(Some((mut table, staged))) => {
+                if is_in_memtable(engine, &table) {
+                    limits = limits.raise(engine);
+                    // A failed flush fails the store, which the next write reports.
+                    let _ = engine.flush_soon();
+                }
+                stage(engine, &mut table, number);
+                staged(table);
             }
+            Err(RecvTimeoutError::Timeout) => limits = limits.lower(engine),
+            Ok(None) | Err(RecvTimeoutError::Disconnected) => return,
         }
-        for _ in (0..FLUSH_POLLS_MAX).take_while(|_| is_in_memtable(engine, &table)) {
-            // The bindings have no event for the end of a flush, and a flush that waits may never return.
-            thread::park_timeout(FLUSH_POLL);
+    }
+}
+
+fn stage(engine: &Engine, table: &mut Table, number: u64) {
+    match StagedFile::write(engine.path(), table, number) {
+        Ok(file) => table.file = Some(Box::new(file)),
+        Err(error) => {
+            tracing::warn!(%error, "could not write a table file: its records go through the log")
         }
-        staged(table);
+    }
+    for _ in (0..FLUSH_POLLS_MAX).take_while(|_| is_in_memtable(engine, table)) {
+        // The bindings have no event for the end of a flush, and a flush that waits may never return.
+        thread::park_timeout(FLUSH_POLL);
     }
 }
 

@@ -44,14 +44,14 @@ fn memtable_bytes(family: Family, objects: usize) -> usize {
 
 /// The number of level-0 tables that trigger a compaction. RocksDB's default of four compacts the same records twice as
 /// often, which adds an eighth to the time per record written. Reads skip these tables by their Bloom filters.
-const WAITING_TABLES: i32 = 8;
+pub(crate) const WAITING_TABLES: i32 = 8;
 
 /// The level-0 trigger for packs is lower than for records: a compaction holds one pack per table in memory.
 const WAITING_PACK_TABLES: i32 = 4;
 
 /// The level-0 table counts at which writes slow down, and stop. A restart adds up to sixteen small tables.
-const SLOWING_TABLES: i32 = 32;
-const STOPPING_TABLES: i32 = 48;
+pub(crate) const SLOWING_TABLES: i32 = 32;
+pub(crate) const STOPPING_TABLES: i32 = 48;
 
 /// One memtable is filled while two are flushed, so that one slow flush does not stall writes.
 const MEMTABLES_MAX: i32 = 3;
@@ -154,6 +154,8 @@ pub(crate) fn table_file() -> Options {
     let mut options = Options::default();
     options.set_block_based_table_factory(&table);
     options.set_compression_type(DBCompressionType::Lz4);
+    options.set_bytes_per_sync(BYTES_PER_SYNC);
+    options.set_writable_file_max_buffer_size(BYTES_PER_SYNC);
     options
 }
 

@@ -13,8 +13,8 @@ use tokio::sync::oneshot;
 use super::context::NodeContext;
 use super::holds::Hold;
 
-/// Ingestions wait while the store has this many tables in level 0. RocksDB slows all writes at 32 tables of a family,
-/// and ingestions ignore that limit.
+/// Ingestions wait for a due compaction while the store has this many tables in level 0: they ignore the write stalls
+/// of RocksDB, and clients should not compete with a stream and its compaction at once.
 const LEVEL_0_TABLES_MAX: u64 = 26;
 const COMPACTION_POLL: Duration = Duration::from_millis(20);
 

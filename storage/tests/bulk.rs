@@ -18,6 +18,7 @@ use crate::contract::{Shard, Subject};
 use crate::rocks::Rocks;
 
 const RECORDS: u64 = 4000;
+const TABLES_BESIDE_WRITES: u8 = 20;
 
 fn slice(n: u8) -> SliceId {
     SliceId {
@@ -58,6 +59,18 @@ fn ingest(store: &Rocks, table: Table) {
     commit(store, Bulk::Ingest(Arc::new(staged.recv().unwrap())));
 }
 
+/// Writes a record within the bounds of `table(n)`.
+fn write_between(store: &Rocks, n: u8) {
+    let between = StoredKey::new(slice(n), KeyHash(101), BucketId(0), b"local");
+    let mut batch = Batch::new();
+    batch.put(
+        Family::Objects,
+        between.as_bytes().clone(),
+        Record::new().encode(),
+    );
+    Shard::attach(store, 0, 1).commit(batch, Durability::Synced);
+}
+
 fn entries(store: &Rocks, family: Family) -> Vec<(Bytes, Bytes)> {
     store
         .store()
@@ -77,14 +90,7 @@ fn bytes_of(path: &Path, extension: &str) -> u64 {
 fn a_table_bypasses_the_log_also_around_an_unflushed_record_and_survives_a_kill() {
     let directory = TempDir::new().unwrap();
     let store = Rocks::at(directory.path());
-    let between = StoredKey::new(slice(3), KeyHash(101), BucketId(0), b"local");
-    let mut batch = Batch::new();
-    batch.put(
-        Family::Objects,
-        between.as_bytes().clone(),
-        Record::new().encode(),
-    );
-    Shard::attach(&store, 0, 1).commit(batch, Durability::Synced);
+    write_between(&store, 3);
     // The staging waits only briefly for the flush, which may take longer on a busy machine.
     let (sender, staged) = sync_channel(1);
     store
@@ -139,4 +145,24 @@ fn the_space_of_a_dropped_slice_returns_also_after_a_restart() {
     }
     let left = entries(&store, Family::Objects);
     assert!(left.len() as u64 == RECORDS && left.iter().all(|(key, _)| key[2] == 3));
+}
+
+#[test]
+fn tables_beside_writes_are_compacted_together_and_only_after_the_last_one() {
+    let directory = TempDir::new().unwrap();
+    let store = Rocks::at(directory.path());
+    for n in 0..TABLES_BESIDE_WRITES {
+        write_between(&store, n);
+        ingest(&store, table(n));
+    }
+    let level_0 = || store.store().stats().level_files[0];
+    assert!(level_0() >= TABLES_BESIDE_WRITES.into(), "{}", level_0());
+    let began = Instant::now();
+    while level_0() >= 8 {
+        assert!(
+            began.elapsed() < Duration::from_secs(60),
+            "level 0 was not compacted"
+        );
+        park_timeout(Duration::from_millis(50));
+    }
 }
