@@ -223,6 +223,8 @@ pub enum PlantedBug {
     DropBeforeTheProof = 104,
     /// A bucket that is created again gets the id of the deleted bucket.
     TakeInADeletedBucket = 120,
+    /// A write that was stamped before its bucket was truncated is applied to the emptied bucket.
+    TakeInAWriteBeforeTruncation = 126,
     /// Expiry removes all versions of a record, also those without an expiry.
     ExpireConcurrentWrites = 121,
     /// An index entry is written with a later batch than its record.
@@ -243,7 +245,7 @@ pub enum PlantedBug {
 
 impl PlantedBug {
     /// Every bug with its name.
-    pub const ALL: [(&'static str, Self); 113] = [
+    pub const ALL: [(&'static str, Self); 114] = [
         ("acknowledge-before-write", Self::AcknowledgeBeforeWrite),
         ("skip-the-overlay", Self::SkipTheOverlay),
         ("reuse-an-origin", Self::ReuseAnOrigin),
@@ -358,6 +360,10 @@ impl PlantedBug {
         ("ingest-over-newer-writes", Self::IngestOverNewerWrites),
         ("drop-before-the-proof", Self::DropBeforeTheProof),
         ("take-in-a-deleted-bucket", Self::TakeInADeletedBucket),
+        (
+            "take-in-a-write-before-truncation",
+            Self::TakeInAWriteBeforeTruncation,
+        ),
         ("expire-concurrent-writes", Self::ExpireConcurrentWrites),
         ("index-outside-the-batch", Self::IndexOutsideTheBatch),
         ("decide-anywhere", Self::DecideAnywhere),

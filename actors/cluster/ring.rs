@@ -20,7 +20,7 @@ use cartwheel::store::{
 use cartwheel::transfer::{Completeness, StoreState};
 use tokio::sync::oneshot;
 
-use crate::runtime::{Completions, Locked, Sink, Snapshot, read_metadata};
+use crate::runtime::{Clock, Completions, Locked, Sink, Snapshot, read_metadata};
 
 /// The shard id under which the ring actor submits writes to the committer. No real shard has this id.
 const RING_SHARD: ShardId = ShardId(u16::MAX);
@@ -29,6 +29,7 @@ type Fatal = Arc<dyn Fn(&str) + Send + Sync>;
 
 pub struct RingActor {
     node: NodeId,
+    clock: Arc<dyn Clock>,
     pub(super) ring: Snapshot<Ring>,
     pub(super) store: Arc<dyn ReplicaStore>,
     pub(super) completeness: Arc<Locked<Completeness>>,
@@ -46,6 +47,7 @@ impl RingActor {
     /// Creates the actor from the given ring, updated with the layout in the store.
     pub fn new(
         node: NodeId,
+        clock: Arc<dyn Clock>,
         ring: Snapshot<Ring>,
         store: Arc<dyn ReplicaStore>,
         completeness: Arc<Locked<Completeness>>,
@@ -53,6 +55,7 @@ impl RingActor {
     ) -> Result<Self, StoreError> {
         let mut actor = Self {
             node,
+            clock,
             ring,
             store,
             completeness,
@@ -209,7 +212,9 @@ impl Handler<Follow> for RingActor {
             saved?;
             let ring = actor.ring.current();
             if let Some(state) = ring.layout().state().heard(state) {
-                actor.ring.replace(ring.with_layout(Layout::new(state)));
+                actor
+                    .ring
+                    .replace(ring.with_layout_at(Layout::new(state), actor.clock.now()));
             }
             Ok(())
         }))

@@ -26,6 +26,7 @@ impl NodeParts {
         let (node, store) = (self.options.config.node.id, &self.options.runtime.store);
         let ring_actor = RingActor::new(
             node,
+            Arc::clone(&self.options.runtime.clock),
             self.ring.clone(),
             Arc::clone(store),
             self.services.rebuild.completeness(),

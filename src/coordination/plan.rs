@@ -145,7 +145,7 @@ impl<C> Coordinator<C> {
                 if target.bucket.conflict == ConflictRule::Lww {
                     self.check_clock(now, wall)?;
                 }
-                self.stamp(write, now)?;
+                self.stamp(write, target.bucket.id, now)?;
             }
             return Ok(Plan {
                 target,

@@ -16,6 +16,7 @@ use crate::message::client::{QuorumOptions, RequestError};
 use crate::node::{NodeId, ShardId};
 use crate::quorum::{Quorum, QuorumKind, Zones};
 use crate::store::{SliceId, StoredKey};
+use crate::time::Moment;
 
 /// Layout and buckets at one instant.
 #[derive(Clone, Debug)]
@@ -23,6 +24,8 @@ pub struct Ring {
     pub(crate) layout: SharedLayout,
     buckets: BTreeMap<String, Arc<Bucket>>,
     names: BTreeMap<BucketId, String>,
+    /// When this node learned of each bucket that may have replaced a deleted or truncated bucket of the same name.
+    emptied: BTreeMap<BucketId, Moment>,
 }
 
 /// The location and policy of one key.
@@ -45,6 +48,7 @@ impl Ring {
             layout,
             buckets: BTreeMap::new(),
             names: BTreeMap::new(),
+            emptied: BTreeMap::new(),
         };
         buckets.into_iter().for_each(|bucket| ring.insert(bucket));
         ring
@@ -61,7 +65,29 @@ impl Ring {
         let kept = self.buckets().filter(is_kept);
         let kept: Vec<_> = kept.map(|bucket| Bucket::clone(bucket)).collect();
         let buckets = layout.state().epoch.metadata.buckets.clone();
-        Self::new(Arc::new(layout), kept.into_iter().chain(buckets))
+        let mut ring = Self::new(Arc::new(layout), kept.into_iter().chain(buckets));
+        let emptied = self
+            .emptied
+            .iter()
+            .filter(|(id, _)| ring.names.contains_key(id));
+        ring.emptied = emptied.map(|(id, at)| (*id, *at)).collect();
+        ring
+    }
+
+    /// Like [`Self::with_layout`], for a layout that a running node learns at `now`.
+    #[must_use]
+    pub fn with_layout_at(&self, layout: Layout, now: Moment) -> Self {
+        let mut ring = self.with_layout(layout);
+        if ring.last_deleted().is_some() {
+            let new = ring.names.keys().filter(|id| !self.names.contains_key(id));
+            ring.emptied.extend(new.map(|id| (*id, now)));
+        }
+        ring
+    }
+
+    /// When this node learned that the bucket was truncated or created again; `None` if that was before its start.
+    pub fn emptied_at(&self, id: BucketId) -> Option<Moment> {
+        self.emptied.get(&id).copied()
     }
 
     pub fn insert(&mut self, bucket: Bucket) {

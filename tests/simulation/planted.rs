@@ -49,6 +49,10 @@ const BUGS: [(PlantedBug, Shown); 110] = [
         In(cases::data_types::of_a_recreated_bucket),
     ),
     (
+        PlantedBug::TakeInAWriteBeforeTruncation,
+        In(cases::data_types::of_a_put_that_arrives_after_a_truncation),
+    ),
+    (
         PlantedBug::DropBeforeTheProof,
         In(cases::bulk_transfers::from_an_owner_with_the_only_copy),
     ),

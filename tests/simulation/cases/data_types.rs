@@ -107,6 +107,31 @@ pub fn of_a_recreated_bucket(seed: u64) -> Simulation {
         .at(secs(12), Fault::Restart(vec![3]))
 }
 
+/// A put waits in the network while its key is put again and the bucket is truncated.
+pub fn of_a_put_that_arrives_after_a_truncation(seed: u64) -> Simulation {
+    let link = || vec![("node-1".to_owned(), "alice".to_owned())];
+    three_nodes(seed, "a put that arrives after a truncation")
+        .client("alice", |cluster| async move {
+            create(&cluster, |_| ()).await?;
+            let (one, two) = (at(&cluster, 1).await, at(&cluster, 2).await);
+            one.get("old").await?;
+            cluster.until(millis(3_100)).await;
+            let _ = one.put("old", "milk").timeout(millis(300)).await;
+            two.put("old", "milk").await?;
+            two.client().truncate_bucket(BUCKET).await?;
+            two.put("new", "tea").await?;
+            cluster.until(secs(7)).await;
+            expect(
+                &cluster,
+                &two.keys().try_collect::<Vec<_>>().await?,
+                &["new"],
+            );
+            Ok(())
+        })
+        .at(secs(3), Fault::Hold(link()))
+        .at(secs(5), Fault::Release(link()))
+}
+
 pub fn of_an_expiry_beside_a_concurrent_write(seed: u64) -> Simulation {
     three_nodes(seed, "an expiry beside a concurrent write").client("alice", |cluster| async move {
         cluster.until(secs(3)).await;
