@@ -5,6 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cartwheel::layout::LayoutState;
+use cartwheel::store::StoredKey;
 use cartwheel::version::{Dot, History, Record};
 
 use super::FaultInjector;
@@ -13,7 +15,7 @@ use crate::history::BucketKey;
 
 /// The records that stores were given, as far as they show what was replaced.
 #[derive(Default)]
-pub struct Replacements(BTreeMap<BucketKey, OfKey>);
+pub struct Replacements(BTreeMap<(BucketKey, StoredKey), OfKey>);
 
 #[derive(Default)]
 struct OfKey {
@@ -24,8 +26,9 @@ struct OfKey {
 }
 
 impl Replacements {
-    pub(super) fn note(&mut self, key: &BucketKey, record: &Record) {
-        let of_key = self.0.entry(key.clone()).or_default();
+    pub(super) fn note(&mut self, key: &BucketKey, stored: &StoredKey, record: &Record) {
+        // A truncated bucket keeps its name, but its keys have new stored forms.
+        let of_key = self.0.entry((key.clone(), stored.clone())).or_default();
         let (history, live): (_, Vec<_>) = (record.history().clone(), record.dots().collect());
         of_key.live.retain(|dot| !history.contains(*dot));
         of_key.live.extend(record.live().map(|version| version.dot));
@@ -41,16 +44,26 @@ impl OfKey {
 }
 
 impl FaultInjector {
-    /// Fails the run if a clock of a node covers a live value that its store lacks.
+    /// Fails the run if a clock of a node covers a live value that its store lacks, unless the node has saved the
+    /// deletion of the value's bucket.
     pub(super) fn check_clocks(&self, node: u64) {
         let Ok(clocks) = self.disk(node).clocks() else {
             return self
                 .trace
                 .fail(format!("{}: its clocks can't be read", name(node)));
         };
-        for (key, of_key) in &self.replacements.0 {
-            let stored = self.ledger.placement().stored(key);
-            let found = self.disk(node).found(&stored);
+        let layout = self
+            .disk(node)
+            .layout()
+            .and_then(|saved| LayoutState::parse(&saved).ok());
+        let deleted = layout
+            .map(|layout| layout.epoch.metadata.deleted.clone())
+            .unwrap_or_default();
+        for ((key, stored), of_key) in &self.replacements.0 {
+            if deleted.contains(&stored.bucket()) {
+                continue;
+            }
+            let found = self.disk(node).found(stored);
             // Nobody knows what a corrupt record held.
             let Ok(record) = found.as_ref().map_or(Ok(Record::new()), Record::decode) else {
                 continue;

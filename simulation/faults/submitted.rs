@@ -15,14 +15,14 @@ impl FaultInjector {
     pub fn note_versions(&mut self, now: Duration) {
         for (owner, disk) in (1..).zip(&self.disks) {
             for Submitted { at, key, record } in disk.store.take_submitted() {
-                let stored = StoredKey::parse(key);
-                let key = stored
-                    .ok()
-                    .and_then(|stored| self.ledger.placement().key(&stored));
+                let Ok(stored) = StoredKey::parse(key) else {
+                    continue;
+                };
+                let key = self.ledger.placement().key(&stored);
                 let (Some(key), Ok(record)) = (key, Record::decode(&record)) else {
                     continue;
                 };
-                self.replacements.note(&key, &record);
+                self.replacements.note(&key, &stored, &record);
                 let mut history = self.history.borrow_mut();
                 history.learns(record.history(), at, owner);
                 if history.conflict(&key) == ConflictRule::Lww {

@@ -11,6 +11,15 @@ fn a_bucket_that_is_created_again_is_empty_and_the_old_records_go() {
 }
 
 #[test]
+fn a_delayed_put_does_not_return_to_a_truncated_bucket() {
+    for seed in seeds() {
+        data_types::of_a_put_that_arrives_after_a_truncation(seed)
+            .run()
+            .assert_clean();
+    }
+}
+
+#[test]
 fn an_expired_version_is_deleted_and_a_concurrent_write_survives() {
     for seed in seeds() {
         data_types::of_an_expiry_beside_a_concurrent_write(seed)
@@ -54,9 +63,9 @@ fn a_counter_loses_no_increment_when_its_versions_are_folded() {
 }
 
 #[test]
-fn all_types_keep_their_promises_under_random_faults_and_a_join() {
+fn all_types_keep_their_promises_under_random_faults_and_layout_changes() {
     for seed in seeds() {
-        data_types_under_faults::and_a_join(seed)
+        data_types_under_faults::and_layout_changes(seed)
             .run()
             .assert_clean();
     }
