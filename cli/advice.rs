@@ -60,7 +60,7 @@ fn on_refusal(refusal: &RequestError) -> Option<String> {
             "A context is valid only for its key and cluster: read the key again with `cartwheel get -o json`."
         }
         RequestError::BadCursor(_) => {
-            "A cursor is valid only for its bucket, and unchanged: list without --cursor to start over."
+            "A cursor is valid only for its bucket and direction, and unchanged: list without --cursor to start over."
         }
         RequestError::ContextRequired => {
             "Read the key with `cartwheel get -o json`, and pass its context with --context."

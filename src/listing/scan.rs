@@ -10,6 +10,7 @@ use bytes::Bytes;
 use super::CursorError;
 use super::index_walk::after_prefix;
 use crate::bucket::Bucket;
+use crate::key::BucketId;
 use crate::limits::{KEY_LEN_CEILING, LIST_LIMIT_MAX};
 use crate::message::client::{RequestError, Scan, Scanned};
 use crate::message::replica::{ReplicaScan, ReplicaScanned};
@@ -17,8 +18,8 @@ use crate::node::NodeId;
 use crate::ring::Ring;
 use crate::store::SliceId;
 
-/// The first byte of a cursor, which goes on with the bound of the next page.
-const CURSOR_TAG: u8 = b's';
+/// A cursor has a byte for the direction, the bucket id, and the bound of the next page.
+const CURSOR_HEAD_LEN: usize = 5;
 
 #[derive(Debug)]
 pub struct ScanPage {
@@ -46,8 +47,8 @@ impl ScanPage {
         .into_iter()
         .max()
         .unwrap_or(0);
-        // A cursor is a key, a tag and a byte.
-        let limit = u64::from(KEY_LEN_CEILING) + 2;
+        // A cursor is a head, a key and a byte.
+        let limit = u64::from(KEY_LEN_CEILING) + CURSOR_HEAD_LEN as u64 + 1;
         if len > limit {
             return Err(RequestError::KeyLength { len, limit });
         }
@@ -63,10 +64,8 @@ impl ScanPage {
             delimiter: scan.delimiter,
             limit: scan.limit.clamp(1, LIST_LIMIT_MAX),
         };
-        match scan.cursor.first() {
-            None => {}
-            Some(&CURSOR_TAG) => request.narrow(scan.cursor.slice(1..)),
-            Some(_) => return Err(CursorError::Damaged.into()),
+        if !scan.cursor.is_empty() {
+            request.narrow(bound_of(&scan.cursor, &request)?);
         }
         Ok(Self {
             ring,
@@ -147,7 +146,9 @@ impl ScanPage {
             self.request.narrow(reached);
         }
         if goes_on {
-            page.next = [&[CURSOR_TAG][..], &self.request.bound()].concat().into();
+            page.next = [&cursor_head(&self.request)[..], &self.request.bound()]
+                .concat()
+                .into();
         }
         for (name, is_prefix) in names {
             if is_prefix {
@@ -158,5 +159,23 @@ impl ScanPage {
             .push(name);
         }
         page
+    }
+}
+
+fn cursor_head(request: &ReplicaScan) -> [u8; CURSOR_HEAD_LEN] {
+    let [a, b, c, d] = request.bucket.0.to_be_bytes();
+    [if request.reverse { b'r' } else { b's' }, a, b, c, d]
+}
+
+/// The bound of a cursor from another bucket or direction would omit keys in silence.
+fn bound_of(cursor: &Bytes, request: &ReplicaScan) -> Result<Bytes, CursorError> {
+    let wanted = cursor_head(request);
+    match cursor.first_chunk() {
+        Some(head) if *head == wanted => Ok(cursor.slice(CURSOR_HEAD_LEN..)),
+        Some(&[tag, a, b, c, d]) if tag == wanted[0] => Err(CursorError::OtherBucket {
+            wanted: request.bucket,
+            found: BucketId(u32::from_be_bytes([a, b, c, d])),
+        }),
+        _ => Err(CursorError::Damaged),
     }
 }

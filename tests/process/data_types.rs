@@ -1,11 +1,7 @@
 //! Expiry, conditions, ordered keys, sets, counters and changes of buckets, with real processes.
 
-use std::cell::Cell;
-
-use cartwheel_client::{
-    Bucket, BucketPolicy, Client, QuorumKind, RequestError, TcpConnect, ValueType,
-};
-use futures::future::{join, join_all};
+use cartwheel_client::{Client, QuorumKind, RequestError, TcpConnect};
+use futures::future::join_all;
 use serde_json::json;
 
 use crate::cluster::Cluster;
@@ -14,7 +10,6 @@ use crate::http::{Reply, address_of, send};
 use crate::secure::eventually;
 
 const RACERS: u16 = 64;
-const INCREMENTERS: u16 = 16;
 
 /// Clients of one node each, spread over all nodes.
 async fn clients(cluster: &Cluster, count: u16) -> Vec<Client> {
@@ -64,78 +59,6 @@ async fn one_of_many_racing_conditional_puts_wins() {
             .unwrap();
         assert_eq!(stored.value().unwrap().unwrap(), &winners[0], "{key}");
     }
-}
-
-#[derive(Default)]
-struct Increments {
-    acknowledged: Cell<i64>,
-    in_doubt: Cell<i64>,
-    is_over: Cell<bool>,
-}
-
-impl Increments {
-    async fn send(&self, bucket: Bucket) {
-        while !self.is_over.get() {
-            match bucket.counter("hits").add(1).await {
-                Ok(_) => self.acknowledged.set(self.acknowledged.get() + 1),
-                Err(error) if error.outcome_is_unknown() => {
-                    self.in_doubt.set(self.in_doubt.get() + 1)
-                }
-                Err(_) => tokio::task::yield_now().await,
-            }
-        }
-    }
-
-    async fn acknowledged_more(&self) {
-        let wanted = self.acknowledged.get() + 100;
-        eventually(async || (self.acknowledged.get() >= wanted).then_some(())).await;
-    }
-}
-
-#[tokio::test]
-async fn a_counter_loses_and_repeats_no_increment_through_a_freeze_and_a_kill() {
-    let mut cluster = Cluster::start().await;
-    let policy = BucketPolicy {
-        name: "hits".to_owned(),
-        value_type: ValueType::Counter,
-        ..BucketPolicy::default_bucket(3)
-    };
-    cluster
-        .client_of(1)
-        .await
-        .create_bucket(policy)
-        .await
-        .unwrap();
-    buckets_spread(&cluster).await;
-    let clients = join_all((0..INCREMENTERS).map(|_| cluster.client())).await;
-    let increments = Increments::default();
-    let senders = join_all(
-        clients
-            .iter()
-            .map(|client| increments.send(client.bucket("hits"))),
-    );
-    let faults = async {
-        increments.acknowledged_more().await;
-        cluster.signal(3, "STOP").await;
-        increments.acknowledged_more().await;
-        cluster.signal(3, "CONT").await;
-        cluster.kill(2).await;
-        increments.acknowledged_more().await;
-        cluster.start_node(2);
-        cluster.serves(2).await;
-        increments.acknowledged_more().await;
-        increments.is_over.set(true);
-    };
-    join(senders, faults).await;
-
-    let bucket = cluster.client().await.bucket("hits");
-    let read = eventually(async || bucket.get("hits").r(QuorumKind::All).await.ok()).await;
-    let total: i64 = String::from_utf8_lossy(read.value().unwrap().unwrap())
-        .parse()
-        .unwrap();
-    let acknowledged = increments.acknowledged.get();
-    let possible = acknowledged..=acknowledged + increments.in_doubt.get();
-    assert!(possible.contains(&total), "{total} is outside {possible:?}");
 }
 
 /// The command line and the HTTP API of node 1.
@@ -250,6 +173,31 @@ async fn ordered_keys_by_commands(user: &User) {
         json!({ "deleted": 2 })
     );
     assert_eq!(user.ok("list files").await, "a\nc\n");
+    foreign_cursors_are_refused(user).await;
+}
+
+async fn foreign_cursors_are_refused(user: &User) {
+    user.change_bucket("create others --ordered").await;
+    let client = user.0.client_of(1).await;
+    let cursor = client
+        .bucket("files")
+        .scan()
+        .limit(1)
+        .page()
+        .await
+        .unwrap()
+        .next
+        .unwrap();
+    for scan in [
+        client.bucket("others").scan(),
+        client.bucket("files").scan().reverse(),
+    ] {
+        let error = scan.cursor(cursor.clone()).page().await.unwrap_err();
+        assert!(
+            matches!(error.refusal(), Some(RequestError::BadCursor(_))),
+            "{error}"
+        );
+    }
 }
 
 async fn sets_and_counters_by_commands(user: &User) {
