@@ -61,7 +61,7 @@ async fn writes_are_found_everywhere_after_a_cut_of_one_way() {
 }
 
 /// The relays look at the file ten times a second.
-fn cut_off(data: &Path, ids: &str) {
+pub fn cut_off(data: &Path, ids: &str) {
     std::fs::write(data.join("cut"), ids).unwrap();
     std::thread::sleep(Duration::from_millis(500));
 }

@@ -14,6 +14,7 @@ mod blocked_extension;
 mod cluster;
 mod command;
 mod completions;
+mod counter;
 mod cut_off;
 mod data_types;
 mod dev;
