@@ -39,6 +39,17 @@ impl Repository {
         Ok(Self { name, location })
     }
 
+    /// Fails for a missing directory, such as one that is not mounted.
+    pub fn check_exists(&self) -> Result<(), BackupError> {
+        match &self.location {
+            Location::Directory(root) => root
+                .metadata()
+                .map(drop)
+                .map_err(|cause| self.failed("list", "", cause)),
+            Location::S3(_) => Ok(()),
+        }
+    }
+
     /// The ids of all backups, the newest first.
     pub async fn backups(&self) -> Result<Vec<String>, BackupError> {
         let id = |file: String| {

@@ -45,8 +45,9 @@ pub async fn restore(
             "This is a best-effort backup: it may lack writes and deletes that were acknowledged.",
         );
     }
-    // The cluster is checked before the long verification for a quick refusal, and after it for a current answer.
+    // The checks before the long verification refuse quickly; the cluster is checked again for a current answer.
     checked_nodes(target, manifest, options).await?;
+    repository.check_files(manifest).await?;
     verify(repository, manifest, options.rate).await?;
     let nodes = checked_nodes(target, manifest, options).await?;
     begin(target, &nodes, manifest).await?;

@@ -1,6 +1,7 @@
 //! `cartwheel backup`.
 
 use std::num::NonZeroU64;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use bytesize::ByteSize;
@@ -12,6 +13,7 @@ use crate::backup::{self, BackupError, BackupOptions, Repository, Summary, Total
 use crate::failure::Failure;
 use crate::failure_kind::FailureKind;
 use crate::output::{self, Format};
+use crate::usage_error::UsageError;
 use crate::{connection, whole_number};
 
 /// Back up a running cluster to a directory or an S3 bucket; verify, list and prune backups
@@ -121,7 +123,14 @@ impl Backup {
     }
 
     async fn create(&self, target: &Target, format: Option<Format>) -> Result<(), Failure> {
-        let repository = Repository::open(self.location.as_deref().unwrap_or_default())?;
+        let location = self.location.as_deref().unwrap_or_default();
+        if !location.contains('/') && !Path::new(location).is_dir() {
+            return Err(UsageError::BackupWord {
+                word: location.to_owned(),
+            }
+            .into());
+        }
+        let repository = Repository::open(location)?;
         let options = BackupOptions {
             rate: self.rate,
             is_full: self.full,
@@ -166,6 +175,7 @@ async fn list(location: &str, format: Option<Format>) -> Result<(), Failure> {
         }
     }
     if backups.is_empty() && outcome.is_ok() {
+        repository.check_exists()?;
         output::note(&format!("{location} has no backup"));
     }
     output::show(format, &backups, |backups| {

@@ -305,6 +305,15 @@ async fn a_killed_backup_and_a_killed_restore_are_resumed() {
 }
 
 #[tokio::test]
+async fn a_mistyped_command_and_a_missing_directory_are_refused() {
+    assert!(run(&["backup", "ls"]).await.failed(2).contains("./ls"));
+    let missing = directory().path().join("missing");
+    run(&["backup", "list", missing.to_str().unwrap()])
+        .await
+        .failed(3);
+}
+
+#[tokio::test]
 async fn a_damaged_backup_is_refused_by_the_name_of_its_file_before_anything_is_written() {
     let (original, restored, repository) = (start(1, 4).await, start(1, 4).await, directory());
     let target = repository.path().to_str().unwrap();
@@ -328,9 +337,24 @@ async fn a_damaged_backup_is_refused_by_the_name_of_its_file_before_anything_is_
         }
         fs::write(&path, intact).unwrap();
     }
-    let (path, _) = files(repository.path(), "segments").pop_last().unwrap();
-    fs::remove_file(&path).unwrap();
-    assert_refused(&path, "missing").await;
+    let lost: Vec<_> = files(repository.path(), "segments")
+        .into_keys()
+        .take(2)
+        .collect();
+    lost.iter().for_each(|path| fs::remove_file(path).unwrap());
+    let named = |error: String| {
+        lost.iter()
+            .filter(|path| error.contains(&format!("{} is missing", path.display())))
+            .count()
+    };
+    assert_eq!(
+        named(on(&restored, &["restore", target]).await.failed(3)),
+        1
+    );
+    assert_eq!(
+        named(on(&restored, &["backup", "verify", target]).await.failed(3)),
+        2
+    );
     assert_eq!(restored.client().await.buckets().await.unwrap().len(), 1);
     // The next backup replaces the missing file, and the cluster is still empty.
     on(&original, &["backup", target]).await.ok();
