@@ -40,6 +40,11 @@ pub enum Failure {
     /// A write failed, or its outcome is unknown.
     #[error("{0}")]
     Write(cartwheel_client::Error),
+    #[error("the earlier elements were changed, but element {} failed: {error}", .done + 1)]
+    Element {
+        done: usize,
+        error: cartwheel_client::Error,
+    },
     /// Too few owners replied while some owners were rebuilding.
     #[error("{failure}\n  {rebuilds}")]
     DuringRebuild {
@@ -135,7 +140,9 @@ impl Failure {
             | Self::Journal(_) => FailureKind::Usage,
             // Bad settings give the same exit code under `dev` as under `serve`.
             Self::Process(error) if error.is_usage() => FailureKind::Usage,
-            Self::Request(error) | Self::Write(error) => kind_of(error),
+            Self::Request(error) | Self::Write(error) | Self::Element { error, .. } => {
+                kind_of(error)
+            }
             _ => FailureKind::Refused,
         }
     }
@@ -143,7 +150,9 @@ impl Failure {
     fn advice(&self) -> Option<String> {
         match self {
             Self::Request(error) => advice::on(error),
-            Self::Write(error) => advice::on_write(error),
+            // "Nothing was written" would be wrong of the earlier elements.
+            Self::Element { error, .. } if !error.outcome_is_unknown() => advice::on(error),
+            Self::Write(error) | Self::Element { error, .. } => advice::on_write(error),
             Self::DuringRebuild { failure, advice, .. } => {
                 // The advice on a write says whether the write may have been applied.
                 let own = failure.advice().unwrap_or_default();

@@ -39,7 +39,9 @@ fn lacks_owners(failure: &Failure) -> bool {
         )
     };
     match failure {
-        Failure::Request(error) | Failure::Write(error) => error.attempts().iter().any(lacked),
+        Failure::Request(error) | Failure::Write(error) | Failure::Element { error, .. } => {
+            error.attempts().iter().any(lacked)
+        }
         Failure::Incomplete { .. } => true,
         _ => false,
     }

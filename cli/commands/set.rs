@@ -51,17 +51,16 @@ impl Set {
         connection::block_on(async {
             let bucket = target.connect().await?.bucket(&elements.bucket);
             let set = bucket.set(tokens::word(elements.key.clone()));
-            for element in elements.words.iter().cloned().map(tokens::word) {
+            for (done, element) in elements.words.iter().cloned().map(tokens::word).enumerate() {
                 let request = match &self.action {
                     Action::Add { expiry, .. } => expiry.put(set.add(element)),
                     Action::Remove(_) => set.remove(element),
                 };
-                elements
-                    .options
-                    .put(request)
-                    .send()
-                    .await
-                    .map_err(Failure::Write)?;
+                let sent = elements.options.put(request).send().await;
+                sent.map_err(|error| match done {
+                    0 => Failure::Write(error),
+                    _ => Failure::Element { done, error },
+                })?;
             }
             Ok(())
         })

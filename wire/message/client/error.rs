@@ -301,7 +301,7 @@ pub enum RequestError {
     #[error("users are unchanged: {cause}")]
     BadUser { cause: String },
     /// The condition of a write does not hold.
-    #[error("the condition failed: the key has {}", if *exists { "another value" } else { "no value" })]
+    #[error("the condition failed: the key has {}", if *exists { "a value that the condition does not allow" } else { "no value" })]
     ConditionFailed { exists: bool },
     /// The operation does not fit the type of the bucket.
     #[error("a bucket of type {value_type} has no operation {operation}")]
