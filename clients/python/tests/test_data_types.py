@@ -119,7 +119,10 @@ def test_an_increment_is_flagged_once_it_is_in_doubt(fake: Fake, connect: Connec
 
 @pytest.mark.parametrize(
     "options",
-    [{"ttl": 0}, {"ttl": float("nan")}, {"ttl": "30m"}, {"if_absent": True, "if_unchanged": True}],
+    [
+        *({"ttl": ttl} for ttl in (0, float("nan"), "30m", True)),
+        {"if_absent": True, "if_unchanged": True},
+    ],
 )
 def test_wrong_terms_are_refused_before_a_request(options: Any) -> None:
     with Client("localhost:1") as client, pytest.raises(ValueError, match=r"ttl|if_absent"):

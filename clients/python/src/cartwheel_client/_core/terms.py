@@ -43,7 +43,7 @@ def _ttl_ms(ttl: object) -> int | None:
     if ttl == "never":
         return 0
     seconds = ttl.total_seconds() if isinstance(ttl, timedelta) else ttl
-    if not isinstance(seconds, int | float) or not 0 < seconds < 2**64 // 1000:
+    if ttl is True or not isinstance(seconds, int | float) or not 0 < seconds < 2**64 // 1000:
         raise ValueError(f'ttl must be positive seconds, a timedelta or "never", not {ttl!r}')
     # Rounds up, since zero would mean no expiry.
     return math.ceil(seconds * 1000)
