@@ -117,6 +117,7 @@ impl Growing {
         println!("  during the change: {during}; {seconds:.0} s");
         let cost = Cost {
             p99_ratio: during.p99_ms() / before.figures.p99_ms(),
+            p99_rise_ms: during.p99_ms() - before.figures.p99_ms(),
             bytes_ratio: moved / least,
             seconds_per_gigabyte: seconds * 1e9 / least,
         };

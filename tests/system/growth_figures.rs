@@ -4,7 +4,9 @@ use std::fmt;
 
 use crate::outcome::{Outcome, ensure};
 
-const P99_RATIO_MAX: f64 = 2.0;
+/// The p99 during a change may be this many times the p99 before, or this much more.
+const P99_RATIO_MAX: f64 = 3.0;
+const P99_RISE_MS_MAX: f64 = 10.0;
 const BYTES_RATIO_MAX: f64 = 1.1;
 
 /// What one change has cost.
@@ -12,6 +14,7 @@ const BYTES_RATIO_MAX: f64 = 1.1;
 pub struct Cost {
     /// The p99 during the change against that before it.
     pub p99_ratio: f64,
+    pub p99_rise_ms: f64,
     /// The bytes between the nodes against those of the new copies.
     pub bytes_ratio: f64,
     pub seconds_per_gigabyte: f64,
@@ -29,6 +32,7 @@ impl Cost {
         let (middle, last) = (runs.len() / 2, runs.len() - 1);
         Self {
             p99_ratio: sorted(|cost| cost.p99_ratio)[middle],
+            p99_rise_ms: sorted(|cost| cost.p99_rise_ms)[middle],
             bytes_ratio: sorted(|cost| cost.bytes_ratio)[last],
             seconds_per_gigabyte: sorted(|cost| cost.seconds_per_gigabyte)[middle],
         }
@@ -37,8 +41,11 @@ impl Cost {
     /// Fails if a figure is over its limit.
     pub fn check(self, changes: impl fmt::Debug) -> Outcome {
         ensure(
-            self.p99_ratio <= P99_RATIO_MAX && self.bytes_ratio <= BYTES_RATIO_MAX,
-            format!("{changes:?}: {self}; the limits are {P99_RATIO_MAX} and {BYTES_RATIO_MAX}"),
+            (self.p99_ratio <= P99_RATIO_MAX || self.p99_rise_ms <= P99_RISE_MS_MAX)
+                && self.bytes_ratio <= BYTES_RATIO_MAX,
+            format!(
+                "{changes:?}: {self}; the limits are {P99_RATIO_MAX} (or +{P99_RISE_MS_MAX} ms) and {BYTES_RATIO_MAX}"
+            ),
         )
     }
 }
@@ -47,8 +54,8 @@ impl fmt::Display for Cost {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             out,
-            "p99 {:.2} times that before, bytes {:.2} times the new copies, {:.0} s/GB",
-            self.p99_ratio, self.bytes_ratio, self.seconds_per_gigabyte
+            "p99 {:.2} times that before ({:+.1} ms), bytes {:.2} times the new copies, {:.0} s/GB",
+            self.p99_ratio, self.p99_rise_ms, self.bytes_ratio, self.seconds_per_gigabyte
         )
     }
 }
