@@ -23,7 +23,7 @@ enum Shown {
 }
 
 /// Each bug, and what shows it soonest.
-const BUGS: [(PlantedBug, Shown); 110] = [
+const BUGS: [(PlantedBug, Shown); 111] = [
     (
         PlantedBug::LoseFoldedIncrements,
         In(cases::data_types::of_a_counter_across_restarts),
