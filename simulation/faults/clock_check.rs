@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cartwheel::key::BucketId;
 use cartwheel::layout::LayoutState;
 use cartwheel::store::StoredKey;
 use cartwheel::version::{Dot, History, Record};
@@ -44,21 +45,25 @@ impl OfKey {
 }
 
 impl FaultInjector {
-    /// Fails the run if a clock of a node covers a live value that its store lacks, unless the node has saved the
-    /// deletion of the value's bucket.
+    /// The buckets whose deletion is committed: a node saves a layout only after Paxos has chosen it.
+    fn deleted_buckets(&self) -> BTreeSet<BucketId> {
+        let layouts = self
+            .disks
+            .iter()
+            .filter_map(|disk| LayoutState::parse(&disk.layout()?).ok());
+        layouts
+            .flat_map(|layout| layout.epoch.metadata.deleted.clone())
+            .collect()
+    }
+    /// Fails the run if a clock of a node covers a live value that its store lacks, unless the value's bucket is deleted.
     pub(super) fn check_clocks(&self, node: u64) {
         let Ok(clocks) = self.disk(node).clocks() else {
             return self
                 .trace
                 .fail(format!("{}: its clocks can't be read", name(node)));
         };
-        let layout = self
-            .disk(node)
-            .layout()
-            .and_then(|saved| LayoutState::parse(&saved).ok());
-        let deleted = layout
-            .map(|layout| layout.epoch.metadata.deleted.clone())
-            .unwrap_or_default();
+        // A node can take the clock of a peer that has discarded a bucket before the node learns of the deletion.
+        let deleted = self.deleted_buckets();
         for ((key, stored), of_key) in &self.replacements.0 {
             if deleted.contains(&stored.bucket()) {
                 continue;
