@@ -115,6 +115,7 @@ async fn read(call: Call<'_>) -> Result<Response, Problem> {
     let value_type = call
         .gateway
         .bucket(&call.bucket)
+        .await?
         .map(|bucket| bucket.value_type);
     let response = match &values[..] {
         [] => {

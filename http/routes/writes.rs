@@ -8,6 +8,7 @@ use cartwheel::coordination::KeyRequest;
 use cartwheel::limits::VALUE_LEN_CEILING;
 use cartwheel::message::Message;
 use cartwheel::message::client::{ClientReply, Condition, Delete, Put, RequestError};
+use cartwheel::time::WallTime;
 use cartwheel_wire::version::{Attributes, ConflictRule, Issued, RequestId, Stamp, write_id};
 use hyper::{Method, StatusCode};
 use xxhash_rust::xxh3::xxh3_128_with_seed;
@@ -22,6 +23,9 @@ use crate::route::{Action, Content, Route};
 
 pub const IDEMPOTENCY_KEY: &str = "idempotency-key";
 
+/// How often the node stamps a write again: the write may pass several nodes that are just learning of its bucket.
+const RESTAMPS_MAX: usize = 3;
+
 pub fn routes() -> Vec<Route> {
     let write = |method, summary, action| {
         described(Route::new(method, KEY_PATH, summary, action))
@@ -34,7 +38,7 @@ pub fn routes() -> Vec<Route> {
                 IDEMPOTENCY_KEY,
                 "A unique text: requests with the same text, key, context, value and Cartwheel-Time are one write.",
             )
-            .header(TIME, "Required for a write without If-Match to a last-writer-wins bucket: the header Cartwheel-Time of a response of the last minute, so that a delayed write loses to later writes, with status 409. Or `arrival`, if a delayed write may replace later writes.")
+            .header(TIME, "Required for a write without If-Match to a last-writer-wins bucket: the header Cartwheel-Time of a response of the last minute and since the bucket was created or truncated, so that a delayed write loses to later writes, with status 409. Or `arrival`, if a delayed write may replace later writes.")
             .responds(428, "The write needs the header that the error names.", None)
             .responds(
                 204,
@@ -67,7 +71,7 @@ async fn put(mut call: Call<'_>) -> Result<Response, Problem> {
         })
     };
     let (condition, context) = condition_and_context(&call)?;
-    check_time(&call, condition)?;
+    check_time(&call, condition).await?;
     let mut put = Put {
         bucket: call.bucket.clone(),
         key: query.key(&call)?,
@@ -96,7 +100,7 @@ async fn delete(call: Call<'_>) -> Result<Response, Problem> {
     check_headers(&call)?;
     let query: KeyQuery = call.query()?;
     let (condition, context) = condition_and_context(&call)?;
-    check_time(&call, condition)?;
+    check_time(&call, condition).await?;
     let mut delete = Delete {
         bucket: call.bucket.clone(),
         key: query.key(&call)?,
@@ -134,8 +138,8 @@ pub fn check_headers(call: &Call<'_>) -> Result<(), Problem> {
 /// A node can't tell how long a write was delayed in a proxy or a network partition, so only the client may choose the
 /// time of arrival as the timestamp. `If-Match` fails after a later write, and needs no timestamp; `If-None-Match`
 /// holds again after a delete.
-fn check_time(call: &Call<'_>, condition: Option<Condition>) -> Result<(), Problem> {
-    let bucket = call.gateway.bucket(&call.bucket);
+async fn check_time(call: &Call<'_>, condition: Option<Condition>) -> Result<(), Problem> {
+    let bucket = call.gateway.bucket(&call.bucket).await?;
     let is_lww = bucket.is_some_and(|bucket| bucket.conflict == ConflictRule::Lww);
     if !is_lww || condition == Some(Condition::Unchanged) || call.head.headers.contains_key(TIME) {
         return Ok(());
@@ -168,18 +172,32 @@ pub fn given_id(call: &Call<'_>) -> Result<Option<RequestId>, Problem> {
     Ok(text.map(|text| RequestId::new(xxh3_128_with_seed(text.as_bytes(), seed))))
 }
 
-/// Sends a write, and sends it once more if the node's stamp has lost to a later stamp. A node can't tell the first
-/// request with an idempotency key from a retry, so each counts as `repeated`.
+/// Sends a write, and sends it again if the node's stamp was refused or has lost to a later stamp. A node can't tell the
+/// first request with an idempotency key from a retry, so each counts as `repeated`.
 pub async fn write(
     call: &Call<'_>,
     mut request: KeyRequest,
     repeated: bool,
     timeout_ms: u32,
 ) -> Result<Response, Problem> {
-    let reply = match send(call, &request, repeated, timeout_ms).await? {
+    let mut outcome = send(call, &request, repeated, timeout_ms).await?;
+    for _ in 0..RESTAMPS_MAX {
+        // A coordinator refuses a stamp from before it learned of a new or truncated bucket.
+        let (Err(RequestError::WrongStamp { time_ms, .. }), None) = (&outcome, time_of(call)?)
+        else {
+            break;
+        };
+        if let Some((issued, _)) = stamp_and_context(&mut request) {
+            issued.stamp = Stamp::next(WallTime(*time_ms), Stamp::ZERO);
+        }
+        outcome = send(call, &request, repeated, timeout_ms).await?;
+    }
+    let reply = match outcome {
         Err(error) if time_of(call)?.is_some() => return Err(of_client_stamp(error)),
         Err(RequestError::Outranked { context, .. }) => {
-            make_final(&mut request, context);
+            if let Some((issued, own)) = stamp_and_context(&mut request) {
+                (issued.is_final, *own) = (true, context);
+            }
             let sent = send(call, &request, true, timeout_ms).await;
             sent.and_then(|outcome| Ok(outcome?))
                 .map_err(Problem::in_doubt)?
@@ -233,18 +251,14 @@ fn of_client_stamp(error: RequestError) -> Problem {
     }
 }
 
-fn make_final(request: &mut KeyRequest, outranking: Bytes) {
-    if let KeyRequest::Put(Put {
-        issued: Some(issued),
-        context,
-        ..
-    })
-    | KeyRequest::Delete(Delete {
-        issued: Some(issued),
-        context,
-        ..
-    }) = request
-    {
-        (issued.is_final, *context) = (true, outranking);
+fn stamp_and_context(request: &mut KeyRequest) -> Option<(&mut Issued, &mut Bytes)> {
+    match request {
+        KeyRequest::Put(Put {
+            issued, context, ..
+        })
+        | KeyRequest::Delete(Delete {
+            issued, context, ..
+        }) => Some((issued.as_mut()?, context)),
+        _ => None,
     }
 }

@@ -152,3 +152,24 @@ async fn a_write_without_a_time_is_refused_unless_it_has_if_match() {
     assert_eq!(cache.put(1, &[&condition], "second").await.status, 204);
     assert_eq!(cache.put(1, &[&condition], "delayed").await.status, 412);
 }
+
+#[tokio::test]
+async fn a_write_that_the_node_stamps_succeeds_during_a_truncation() {
+    let cluster = Cluster::start().await;
+    let cache = Cache::create(&cluster, TcpConnect).await;
+    let (client, truncations) = (cluster.client().await, std::cell::Cell::new(0));
+    let truncate = async {
+        while truncations.get() < 20 {
+            client.truncate_bucket("cache").await.unwrap();
+            truncations.set(truncations.get() + 1);
+        }
+    };
+    let write = async |node| {
+        while truncations.get() < 20 {
+            let put = cache.put(node, &[ARRIVAL], "value").await;
+            assert_ne!(put.status, 400, "{}", String::from_utf8_lossy(&put.body));
+        }
+    };
+    let writers = futures::future::join_all((0..24).map(|writer| write(1 + writer % 3)));
+    futures::join!(truncate, writers);
+}
