@@ -18,14 +18,19 @@ pub(crate) const RESTAMPS_MAX: u32 = 4;
 pub(crate) trait Stamped {
     fn stamp_and_context(&mut self) -> (&mut Option<Issued>, &mut Bytes);
 
-    /// Gives the write a new timestamp if the node's refusal asks for one, and returns whether it did.
-    fn restamp(&mut self, refusal: &RequestError, clock: &WriteClock) -> bool {
+    /// Gives the write a new timestamp if the node's refusal asks for one, and returns whether it did. `in_doubt` means
+    /// that an earlier attempt may have been applied.
+    fn restamp(&mut self, refusal: &RequestError, in_doubt: bool, clock: &WriteClock) -> bool {
         let (Some(issued), own) = self.stamp_and_context() else {
             return false;
         };
         match refusal {
-            RequestError::WrongStamp { time_ms, .. } => {
+            RequestError::WrongStamp { offset_ms, time_ms } => {
                 clock.correct(*time_ms);
+                // The earlier attempt may have been overwritten since, which a later stamp would undo.
+                if in_doubt && *offset_ms < 0 {
+                    return false;
+                }
                 issued.stamp = clock.issue().map_or(issued.stamp, |new| new.stamp);
             }
             RequestError::Outranked { context, time_ms } => {
@@ -71,7 +76,9 @@ impl Exchange {
                 Err(error) => error.after(failed),
             };
             let refusal = error.refusal().filter(|_| restamps < RESTAMPS_MAX);
-            if !refusal.is_some_and(|refusal| message.restamp(refusal, self.clock())) {
+            if !refusal.is_some_and(|refusal| {
+                message.restamp(refusal, error.outcome_is_unknown(), self.clock())
+            }) {
                 return Err(error);
             }
             repeated |= error.outcome_is_unknown();

@@ -155,6 +155,14 @@ def test_restamping_keeps_the_request_id_and_uses_no_retry(connect: Connect, fak
     assert (three[3], three[7]) == (b"winner", [two[7][0], True])
 
 
+def test_a_write_in_doubt_gets_no_later_stamp(connect: Connect, fake: Fake) -> None:
+    late = refuse("OutcomeUnknown", "TimedOut", 2, 1, 9)
+    node = fake(late, refuse("FixRequest", "WrongStamp", -20, TIME_MS), stored)
+    with pytest.raises(cw.OutcomeUnknown):
+        connect(node.endpoint).bucket("b").put("k", b"v")
+    assert len(node.requests) == 2
+
+
 def test_restamping_is_bounded(connect: Connect, fake: Fake) -> None:
     node = fake(refuse("FixRequest", "WrongStamp", 1, TIME_MS))
     with pytest.raises(cw.InvalidRequest):

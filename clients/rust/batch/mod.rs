@@ -49,7 +49,7 @@ pub(crate) trait Item: Clone + Send + Sync + 'static {
     fn output(done: Self::Done, in_doubt: bool) -> Self::Output;
 
     /// Gives the item a new timestamp if the node's refusal asks for one, and returns whether it did.
-    fn restamps(&mut self, _refusal: &RequestError, _clock: &WriteClock) -> bool {
+    fn restamps(&mut self, _refusal: &RequestError, _in_doubt: bool, _clock: &WriteClock) -> bool {
         false
     }
 

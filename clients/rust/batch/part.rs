@@ -156,7 +156,8 @@ impl<I: Item> Place<I> {
         let in_doubt = I::EFFECT == Effect::Write && refusal.leaves_the_outcome_open();
         let cause = AttemptError::Refused(refusal.clone());
         self.failed.push(route.last(cause, in_doubt));
-        if self.restamps < RESTAMPS_MAX && self.item.restamps(&refusal, clock) {
+        let in_doubt = self.is_in_doubt();
+        if self.restamps < RESTAMPS_MAX && self.item.restamps(&refusal, in_doubt, clock) {
             self.restamps += 1;
             State::Restamped
         } else if may_change(&refusal) {

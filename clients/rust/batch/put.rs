@@ -128,8 +128,8 @@ impl Item for Put {
         Written::new(done.context, done.explain, in_doubt)
     }
 
-    fn restamps(&mut self, refusal: &RequestError, clock: &WriteClock) -> bool {
-        self.restamp(refusal, clock)
+    fn restamps(&mut self, refusal: &RequestError, in_doubt: bool, clock: &WriteClock) -> bool {
+        self.restamp(refusal, in_doubt, clock)
     }
 
     fn len(&self) -> usize {

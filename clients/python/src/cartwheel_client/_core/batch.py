@@ -117,7 +117,8 @@ class _Part(Generic[T]):
             self._attempts.note(endpoint, refusals.failure(refusal), may_be_applied=is_open)
         )
         did_not_fit = _did_not_fit(refusal) and may_shrink
-        if did_not_fit or self._items[index].restamp(refusal) or refusals.is_worth_a_retry(refusal):
+        is_restamped = self._items[index].restamp(refusal, failed)
+        if did_not_fit or is_restamped or refusals.is_worth_a_retry(refusal):
             return True
         self._settled[index] = error_of(failed)
         return False

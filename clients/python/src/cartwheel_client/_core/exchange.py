@@ -5,7 +5,7 @@ from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from typing import Any, Generic, TypeVar
 
-from ..errors import ProtocolError, Refusal, RequestTooLong, TimedOut, Unauthenticated
+from ..errors import Attempt, ProtocolError, Refusal, RequestTooLong, TimedOut, Unauthenticated
 from . import frames, messages, refusals
 from .attempts import Attempts, error_of
 from .clock import WriteClock
@@ -26,7 +26,7 @@ class Request(Generic[T]):
     encode: Callable[[], bytes]
     decode: Callable[[Any], T]
     owners: Collection[str] = ()
-    restamp: Callable[[Refusal], bool] | None = None
+    restamp: Callable[[Refusal, list[Attempt]], bool] | None = None
     """Changes a write as a refusal demands, and says whether it did."""
 
 
@@ -120,7 +120,7 @@ class Exchange:
             now = time.monotonic()
             cost = refusals.retry_after(refusal) or now - call.began
             self.health.failed(call.endpoint, call.began, now, cost)
-        if request.restamp is not None and request.restamp(refusal):
+        if request.restamp is not None and request.restamp(refusal, attempts.failed):
             return 0.0 if attempts.allows(0.0) else None
         return attempts.retry(refusal)
 

@@ -5,7 +5,7 @@ import os
 from collections.abc import Mapping
 from typing import Any, TypeAlias
 
-from ..errors import Refusal
+from ..errors import Attempt, Refusal
 from ..options import ReadOptions, WriteOptions
 from ..values import Key
 from .clock import WriteClock
@@ -65,7 +65,7 @@ class Read:
     def fields(self) -> tuple[Any, ...]:
         return self._fields
 
-    def restamp(self, refusal: Refusal) -> bool:
+    def restamp(self, refusal: Refusal, failed: list[Attempt]) -> bool:
         return False
 
 
@@ -126,13 +126,16 @@ class Write:
             *self._terms,
         )
 
-    def restamp(self, refusal: Refusal) -> bool:
+    def restamp(self, refusal: Refusal, failed: list[Attempt]) -> bool:
         """Changes the stamp or the context if the refusal asks for it, and says whether it did."""
         if self._issued is None or self._restamps == _RESTAMPS_MAX:
             return False
         stamp, is_final = self._issued
         if refusal.name == "WrongStamp":
             self._clock.correct(refusal.details[1])
+            # An earlier attempt may have been overwritten since, which a later stamp would undo.
+            if refusal.details[0] < 0 and any(attempt.in_doubt for attempt in failed):
+                return False
             self._issued = (self._clock.issue() or stamp, is_final)
         elif refusal.name == "Outranked":
             self._clock.observe(refusal.details[1])
