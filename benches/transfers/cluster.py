@@ -176,9 +176,13 @@ class Cluster:
         time.sleep(IDLE_SECONDS)
         return self.cpu_seconds() - before < IDLE_CORES_PER_NODE * len(self.nodes) * IDLE_SECONDS
 
+    def owes_compaction(self) -> bool:
+        """A node idles for 10 to 20 s before it compacts the slices that it has dropped."""
+        return any(any(self.data(node).rglob("cartwheel.dropped-*")) for node in self.nodes)
+
     def settle(self, limit: float) -> bool:
         """Whether flushes, compactions and cleanup have ended within `limit` seconds."""
-        return poll(self.is_idle, limit, pause=0)
+        return poll(lambda: self.is_idle() and not self.owes_compaction(), limit, pause=0)
 
 
 @contextmanager
