@@ -45,16 +45,17 @@ impl OfKey {
 }
 
 impl FaultInjector {
-    /// The buckets whose deletion is committed: a node saves a layout only after Paxos has chosen it.
-    fn deleted_buckets(&self) -> BTreeSet<BucketId> {
-        let layouts = self
-            .disks
-            .iter()
-            .filter_map(|disk| LayoutState::parse(&disk.layout()?).ok());
+    /// The buckets whose deletion is committed in a node's lineage: any node saves a layout only after Paxos has chosen it.
+    fn deleted_buckets(&self, node: u64) -> BTreeSet<BucketId> {
+        let parse = |saved: Option<_>| LayoutState::parse(&saved?).ok();
+        let lineage = parse(self.disk(node).layout()).map(|own| own.epoch.lineage.clone());
+        let layouts = self.disks.iter().filter_map(|disk| parse(disk.layout()));
         layouts
+            .filter(|layout| Some(&layout.epoch.lineage) == lineage.as_ref())
             .flat_map(|layout| layout.epoch.metadata.deleted.clone())
             .collect()
     }
+
     /// Fails the run if a clock of a node covers a live value that its store lacks, unless the value's bucket is deleted.
     pub(super) fn check_clocks(&self, node: u64) {
         let Ok(clocks) = self.disk(node).clocks() else {
@@ -63,7 +64,7 @@ impl FaultInjector {
                 .fail(format!("{}: its clocks can't be read", name(node)));
         };
         // A node can take the clock of a peer that has discarded a bucket before the node learns of the deletion.
-        let deleted = self.deleted_buckets();
+        let deleted = self.deleted_buckets(node);
         for ((key, stored), of_key) in &self.replacements.0 {
             if deleted.contains(&stored.bucket()) {
                 continue;
