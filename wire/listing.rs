@@ -27,4 +27,7 @@ pub enum CursorError {
         partition: u16,
         partitions: u32,
     },
+    /// The cursor belongs to a forward scan and this scan is reversed, or the opposite.
+    #[error("it belongs to a scan in the other direction")]
+    OtherDirection,
 }

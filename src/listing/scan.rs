@@ -20,6 +20,8 @@ use crate::store::SliceId;
 
 /// A cursor has a byte for the direction, the bucket id, and the bound of the next page.
 const CURSOR_HEAD_LEN: usize = 5;
+const FORWARD: u8 = b's';
+const REVERSE: u8 = b'r';
 
 #[derive(Debug)]
 pub struct ScanPage {
@@ -164,7 +166,7 @@ impl ScanPage {
 
 fn cursor_head(request: &ReplicaScan) -> [u8; CURSOR_HEAD_LEN] {
     let [a, b, c, d] = request.bucket.0.to_be_bytes();
-    [if request.reverse { b'r' } else { b's' }, a, b, c, d]
+    [if request.reverse { REVERSE } else { FORWARD }, a, b, c, d]
 }
 
 /// The bound of a cursor from another bucket or direction would omit keys in silence.
@@ -176,6 +178,7 @@ fn bound_of(cursor: &Bytes, request: &ReplicaScan) -> Result<Bytes, CursorError>
             wanted: request.bucket,
             found: BucketId(u32::from_be_bytes([a, b, c, d])),
         }),
+        Some([FORWARD | REVERSE, ..]) => Err(CursorError::OtherDirection),
         _ => Err(CursorError::Damaged),
     }
 }

@@ -188,15 +188,16 @@ async fn foreign_cursors_are_refused(user: &User) {
         .unwrap()
         .next
         .unwrap();
-    for scan in [
-        client.bucket("others").scan(),
-        client.bucket("files").scan().reverse(),
+    for (scan, cause) in [
+        (client.bucket("others").scan(), "belongs to bucket id"),
+        (client.bucket("files").scan().reverse(), "other direction"),
     ] {
         let error = scan.cursor(cursor.clone()).page().await.unwrap_err();
         assert!(
             matches!(error.refusal(), Some(RequestError::BadCursor(_))),
             "{error}"
         );
+        assert!(error.to_string().contains(cause), "{error}");
     }
 }
 

@@ -366,6 +366,7 @@ fn cursors() -> Vec<CursorError> {
             partition: 300,
             partitions: 256,
         },
+        CursorError::OtherDirection,
     ]
 }
 
