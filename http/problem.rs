@@ -26,6 +26,7 @@ impl Problem {
         let kind = match status {
             StatusCode::FORBIDDEN => ErrorKind::NotAllowed,
             StatusCode::CONFLICT => ErrorKind::Conflict,
+            StatusCode::SERVICE_UNAVAILABLE => ErrorKind::Retry,
             _ => ErrorKind::FixRequest,
         };
         Self {

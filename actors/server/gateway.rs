@@ -51,10 +51,10 @@ impl Gateway {
         self.services.cluster_clock.now()
     }
 
-    /// The policy of a bucket, or `None` if it does not exist. A node that lacks the bucket asks its peers first.
-    pub async fn bucket(&self, name: &str) -> Result<Option<Arc<Bucket>>, RequestError> {
+    /// The policy of a bucket. A node that lacks the bucket asks its peers before it returns `UnknownBucket`.
+    pub async fn bucket(&self, name: &str) -> Result<Arc<Bucket>, RequestError> {
         let ring = self.services.shards.unknown.buckets.ring_of(name).await?;
-        Ok(ring.bucket(name).ok().cloned())
+        ring.bucket(name).cloned()
     }
 
     /// Logs a client in by its password, or else by its certificate. A wrong password takes a second.

@@ -112,19 +112,15 @@ async fn read(call: Call<'_>) -> Result<Response, Problem> {
         },
         has_more,
     ) = get(&call, false).await?;
-    let value_type = call
-        .gateway
-        .bucket(&call.bucket)
-        .await?
-        .map(|bucket| bucket.value_type);
+    let value_type = call.gateway.bucket(&call.bucket).await?.value_type;
     let response = match &values[..] {
         [] => {
             Problem::new(StatusCode::NOT_FOUND, "NotFound", "the key has no value").into_response()
         }
-        elements if value_type == Some(ValueType::Set) && !has_more => {
+        elements if value_type == ValueType::Set && !has_more => {
             call.ok(&Elements::new(elements, &context))?
         }
-        [total] if value_type == Some(ValueType::Counter) => {
+        [total] if value_type == ValueType::Counter => {
             response(StatusCode::OK, JSON, total.value.clone())
         }
         [Sibling { value, attributes }] if !has_more => {

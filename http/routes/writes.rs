@@ -8,7 +8,6 @@ use cartwheel::coordination::KeyRequest;
 use cartwheel::limits::VALUE_LEN_CEILING;
 use cartwheel::message::Message;
 use cartwheel::message::client::{ClientReply, Condition, Delete, Put, RequestError};
-use cartwheel::time::WallTime;
 use cartwheel_wire::version::{Attributes, ConflictRule, Issued, RequestId, Stamp, write_id};
 use hyper::{Method, StatusCode};
 use xxhash_rust::xxh3::xxh3_128_with_seed;
@@ -22,9 +21,6 @@ use crate::problem::Problem;
 use crate::route::{Action, Content, Route};
 
 pub const IDEMPOTENCY_KEY: &str = "idempotency-key";
-
-/// How often the node stamps a write again: the write may pass several nodes that are just learning of its bucket.
-const RESTAMPS_MAX: usize = 3;
 
 pub fn routes() -> Vec<Route> {
     let write = |method, summary, action| {
@@ -139,8 +135,8 @@ pub fn check_headers(call: &Call<'_>) -> Result<(), Problem> {
 /// time of arrival as the timestamp. `If-Match` fails after a later write, and needs no timestamp; `If-None-Match`
 /// holds again after a delete.
 async fn check_time(call: &Call<'_>, condition: Option<Condition>) -> Result<(), Problem> {
-    let bucket = call.gateway.bucket(&call.bucket).await?;
-    let is_lww = bucket.is_some_and(|bucket| bucket.conflict == ConflictRule::Lww);
+    // Every write waits for this lookup, so that its stamp is not older than a bucket that the node has just learned of.
+    let is_lww = call.gateway.bucket(&call.bucket).await?.conflict == ConflictRule::Lww;
     if !is_lww || condition == Some(Condition::Unchanged) || call.head.headers.contains_key(TIME) {
         return Ok(());
     }
@@ -172,32 +168,29 @@ pub fn given_id(call: &Call<'_>) -> Result<Option<RequestId>, Problem> {
     Ok(text.map(|text| RequestId::new(xxh3_128_with_seed(text.as_bytes(), seed))))
 }
 
-/// Sends a write, and sends it again if the node's stamp was refused or has lost to a later stamp. A node can't tell the
-/// first request with an idempotency key from a retry, so each counts as `repeated`.
+/// Sends a write, and sends it once more if the node's stamp has lost to a later stamp. A node can't tell the first
+/// request with an idempotency key from a retry, so each counts as `repeated`.
 pub async fn write(
     call: &Call<'_>,
     mut request: KeyRequest,
     repeated: bool,
     timeout_ms: u32,
 ) -> Result<Response, Problem> {
-    let mut outcome = send(call, &request, repeated, timeout_ms).await?;
-    for _ in 0..RESTAMPS_MAX {
-        // A coordinator refuses a stamp from before it learned of a new or truncated bucket.
-        let (Err(RequestError::WrongStamp { time_ms, .. }), None) = (&outcome, time_of(call)?)
-        else {
-            break;
-        };
-        if let Some((issued, _)) = stamp_and_context(&mut request) {
-            issued.stamp = Stamp::next(WallTime(*time_ms), Stamp::ZERO);
-        }
-        outcome = send(call, &request, repeated, timeout_ms).await?;
-    }
-    let reply = match outcome {
+    let reply = match send(call, &request, repeated, timeout_ms).await? {
         Err(error) if time_of(call)?.is_some() => return Err(of_client_stamp(error)),
+        // The bucket was created or truncated after the write arrived. Only the client knows whether it has repeated
+        // the write through another node meanwhile, so the node must not stamp the write again.
+        Err(RequestError::WrongStamp { offset_ms, .. }) => {
+            return Err(Problem::new(
+                StatusCode::SERVICE_UNAVAILABLE,
+                "WrongStamp",
+                format!(
+                    "the coordinator refused this node's timestamp, which is {offset_ms} ms from the time of the cluster; the bucket may just have been created or truncated: retry"
+                ),
+            ));
+        }
         Err(RequestError::Outranked { context, .. }) => {
-            if let Some((issued, own)) = stamp_and_context(&mut request) {
-                (issued.is_final, *own) = (true, context);
-            }
+            make_final(&mut request, context);
             let sent = send(call, &request, true, timeout_ms).await;
             sent.and_then(|outcome| Ok(outcome?))
                 .map_err(Problem::in_doubt)?
@@ -251,14 +244,18 @@ fn of_client_stamp(error: RequestError) -> Problem {
     }
 }
 
-fn stamp_and_context(request: &mut KeyRequest) -> Option<(&mut Issued, &mut Bytes)> {
-    match request {
-        KeyRequest::Put(Put {
-            issued, context, ..
-        })
-        | KeyRequest::Delete(Delete {
-            issued, context, ..
-        }) => Some((issued.as_mut()?, context)),
-        _ => None,
+fn make_final(request: &mut KeyRequest, outranking: Bytes) {
+    if let KeyRequest::Put(Put {
+        issued: Some(issued),
+        context,
+        ..
+    })
+    | KeyRequest::Delete(Delete {
+        issued: Some(issued),
+        context,
+        ..
+    }) = request
+    {
+        (issued.is_final, *context) = (true, outranking);
     }
 }

@@ -154,7 +154,7 @@ async fn a_write_without_a_time_is_refused_unless_it_has_if_match() {
 }
 
 #[tokio::test]
-async fn a_write_that_the_node_stamps_succeeds_during_a_truncation() {
+async fn a_truncation_is_no_client_error_for_a_write_that_the_node_stamps() {
     let cluster = Cluster::start().await;
     let cache = Cache::create(&cluster, TcpConnect).await;
     let (client, truncations) = (cluster.client().await, std::cell::Cell::new(0));
@@ -167,7 +167,8 @@ async fn a_write_that_the_node_stamps_succeeds_during_a_truncation() {
     let write = async |node| {
         while truncations.get() < 20 {
             let put = cache.put(node, &[ARRIVAL], "value").await;
-            assert_ne!(put.status, 400, "{}", String::from_utf8_lossy(&put.body));
+            let body = String::from_utf8_lossy(&put.body);
+            assert!(matches!(put.status, 204 | 503), "{body}");
         }
     };
     let writers = futures::future::join_all((0..24).map(|writer| write(1 + writer % 3)));
