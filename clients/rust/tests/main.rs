@@ -13,6 +13,7 @@ mod outages;
 mod pipelining;
 mod request_ids;
 mod requests;
+mod restamping;
 mod retries;
 mod script;
 mod simulation;

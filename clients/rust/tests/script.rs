@@ -47,6 +47,12 @@ impl Node {
         self
     }
 
+    /// Sets the cluster time that the node reports, without which a client stamps no write.
+    pub fn with_time(mut self, time_ms: u64) -> Self {
+        self.welcome.time_ms = time_ms;
+        self
+    }
+
     pub fn endpoint(&self) -> String {
         self.listener.local_addr().unwrap().to_string()
     }

@@ -159,8 +159,11 @@ pub enum RequestError {
     #[error("this node's clock is {offset_ms} ms off, over the limit of {limit_ms}")]
     ClockOff { offset_ms: u64, limit_ms: u64 },
     /// The stamp of a write is too far from the cluster time: the write was delayed, or the client's estimate of that
-    /// time is wrong. A client that is still waiting resends the write with a new stamp.
-    #[error("the write is stamped {offset_ms} ms from the time of the cluster: stamp it again")]
+    /// time is wrong. A client that is still waiting resends the write with a new stamp, unless the stamp is too old and
+    /// an earlier attempt is in doubt.
+    #[error(
+        "the write is stamped {offset_ms} ms from the time of the cluster: stamp it again, unless an earlier attempt is in doubt"
+    )]
     WrongStamp {
         /// The stamp minus the cluster time.
         offset_ms: i64,

@@ -110,7 +110,7 @@ def _refusal(reply: Any) -> Refusal:
 # The fields that the client acts on, by their position.
 _FIELDS: dict[str, dict[int, Callable[[Any], object]]] = {
     "Overloaded": {0: lambda field: expect(int, field)},
-    "WrongStamp": {1: lambda field: expect(int, field)},
+    "WrongStamp": {0: lambda field: expect(int, field), 1: lambda field: expect(int, field)},
     "Outranked": {0: lambda field: expect(bytes, field), 1: lambda field: expect(int, field)},
     "TooManySiblings": {4: stored, 5: lambda field: expect(bytes, field)},
     "RecordTooLarge": {3: stored, 4: lambda field: expect(bytes, field)},
