@@ -99,10 +99,11 @@ impl Report {
             size(totals.bytes),
             totals.bytes as f64 / 1e6 / seconds,
         );
+        let noun = if records == 1 { "record" } else { "records" };
         let reused = (totals.reused_bytes > 0)
             .then(|| format!(", and reused {}", size(totals.reused_bytes)));
         format!(
-            "Backup {backup} ({state}): {verb} {records} records, {bytes}, in {seconds:.1} s ({rate:.1} MB/s){}.",
+            "Backup {backup} ({state}): {verb} {records} {noun}, {bytes}, in {seconds:.1} s ({rate:.1} MB/s){}.",
             reused.unwrap_or_default()
         )
     }
