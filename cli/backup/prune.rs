@@ -7,7 +7,7 @@ use serde::Serialize;
 use time::OffsetDateTime;
 
 use super::repository::writer_of;
-use super::{BackupError, Repository};
+use super::{BackupError, Repository, verify};
 
 /// An unfinished backup that has saved its manifest within this many seconds may still be running.
 const RUNNING_SECONDS: i64 = 3600;
@@ -22,8 +22,12 @@ pub struct Pruned {
 }
 
 /// Keeps the newest `keep` complete backups, all newer backups, and backups that may be running. Removes nothing if
-/// a kept backup lacks a file.
-pub async fn prune(repository: &Repository, keep: u32) -> Result<Pruned, BackupError> {
+/// a kept backup lacks a file, or, with `verifies`, if a checksum of the newest complete backup is wrong.
+pub async fn prune(
+    repository: &Repository,
+    keep: u32,
+    verifies: bool,
+) -> Result<Pruned, BackupError> {
     // A backup saves its manifest before its first segment. So the files are listed first: the manifest of every listed
     // file is then in the list of backups.
     let mut garbage = repository.segment_files().await?;
@@ -37,6 +41,7 @@ pub async fn prune(repository: &Repository, keep: u32) -> Result<Pruned, BackupE
         });
     }
     let (mut pruned, mut complete, mut unfinished) = (Pruned::default(), 0, BTreeSet::new());
+    let mut newest = None;
     for id in ids {
         let manifest = match repository.manifest(&id).await {
             Err(BackupError::Damaged { .. }) if complete >= keep => None,
@@ -60,6 +65,12 @@ pub async fn prune(repository: &Repository, keep: u32) -> Result<Pruned, BackupE
             .segments()
             .for_each(|(_, segment)| _ = garbage.remove(&segment.file));
         pruned.kept.push(id);
+        if complete == 1 {
+            newest.get_or_insert(manifest);
+        }
+    }
+    if let Some(newest) = newest.filter(|_| verifies && !pruned.removed.is_empty()) {
+        verify(repository, &newest, None).await?;
     }
     garbage.retain(|file, _| writer_of(file).is_some_and(|id| !unfinished.contains(id)));
     // Manifests go first, so that an interrupted run leaves no backup with missing files.

@@ -65,6 +65,9 @@ enum Command {
         /// The number of complete backups to keep
         #[arg(long, value_name = "NUMBER", value_parser = whole_number::between::<u32>(1, u32::MAX.into()))]
         keep: u32,
+        /// Check only the file sizes of the newest complete backup, and not its checksums
+        #[arg(long)]
+        no_verify: bool,
     },
 }
 
@@ -118,7 +121,11 @@ impl Backup {
                     verify(target, backup.as_deref(), format).await
                 }
                 Some(Command::List { target }) => list(target, format).await,
-                Some(Command::Prune { target, keep }) => prune(target, *keep, format).await,
+                Some(Command::Prune {
+                    target,
+                    keep,
+                    no_verify,
+                }) => prune(target, *keep, !no_verify, format).await,
             }
         })
     }
@@ -190,8 +197,13 @@ async fn list(location: &str, format: Option<Format>) -> Result<(), Failure> {
     outcome
 }
 
-async fn prune(location: &str, keep: u32, format: Option<Format>) -> Result<(), Failure> {
-    let pruned = backup::prune(&Repository::open(location)?, keep).await?;
+async fn prune(
+    location: &str,
+    keep: u32,
+    verifies: bool,
+    format: Option<Format>,
+) -> Result<(), Failure> {
+    let pruned = backup::prune(&Repository::open(location)?, keep, verifies).await?;
     Ok(output::show(format, &pruned, |own| {
         let (removed, kept) = (own.removed.len(), own.kept.len());
         format!(

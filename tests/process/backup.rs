@@ -154,6 +154,18 @@ async fn a_backup_under_load_with_a_node_down_has_every_acknowledged_write_and_d
     );
 }
 
+/// Removes and damages a segment of the newest backup, and puts the segment back afterwards.
+async fn damage_stops_pruning(cluster: &Cluster, target: &str, segment: &Path, bytes: &[u8]) {
+    let prune = ["backup", "prune", target, "--keep", "1"];
+    fs::remove_file(segment).unwrap();
+    let refused = on(cluster, &prune).await;
+    assert!(refused.failed(3).contains(".segment is missing"));
+    fs::write(segment, vec![0; bytes.len()]).unwrap();
+    let refused = on(cluster, &prune).await;
+    assert!(refused.failed(3).contains("wrong checksum"));
+    fs::write(segment, bytes).unwrap();
+}
+
 #[tokio::test]
 async fn an_incremental_backup_survives_pruning_and_restores_into_another_partition_count() {
     let (original, repository) = (start(1, 4).await, directory());
@@ -191,10 +203,7 @@ async fn an_incremental_backup_survives_pruning_and_restores_into_another_partit
         &format!("segments/{}", next["backup"].as_str().unwrap()),
     );
     let (segment, bytes) = segments.first_key_value().unwrap();
-    fs::remove_file(segment).unwrap();
-    let refused = on(&original, &["backup", "prune", target, "--keep", "1"]).await;
-    assert!(refused.failed(3).contains(".segment is missing"));
-    fs::write(segment, bytes).unwrap();
+    damage_stops_pruning(&original, target, segment, bytes).await;
     let pruned = on(&original, &["backup", "prune", target, "--keep", "1"])
         .await
         .json();
