@@ -32,7 +32,7 @@ const VALUES_LEN_MAX: usize = 32 * 1024 * 1024;
 struct ListQuery {
     /// The field `next` of the previous page of the same listing.
     cursor: String,
-    /// The most keys and common prefixes of the page: by default 1000, and 100 with `values`.
+    /// The most keys and common prefixes of the page, clamped to 1 to 1000: by default 1000, and 100 with `values`.
     limit: Option<u32>,
     /// List only the keys with this prefix. Prefix, start, end, reverse and delimiter need an ordered bucket.
     prefix: String,

@@ -235,7 +235,7 @@ fn of_client_stamp(error: RequestError) -> Problem {
         RequestError::Outranked { .. } => Problem::new(
             StatusCode::CONFLICT,
             "Outranked",
-            "a write with a later timestamp has won: to replace it, write again with the Cartwheel-Time of this response",
+            "a write with a later or the same timestamp has won, perhaps an earlier attempt of this write without an Idempotency-Key: to replace it, write again with the Cartwheel-Time of this response",
         ),
         RequestError::WrongStamp { .. } => {
             Problem::new(StatusCode::BAD_REQUEST, "WrongStamp", error.to_string())
