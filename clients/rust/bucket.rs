@@ -67,6 +67,7 @@ impl Bucket {
         Typed {
             bucket: self.clone(),
             codec,
+            ttl: None,
         }
     }
 

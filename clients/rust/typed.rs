@@ -1,5 +1,7 @@
 //! A bucket of typed values, and read-modify-write.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 
 use crate::codec::Codec;
@@ -13,6 +15,7 @@ const ROUNDS_MAX: usize = 32;
 pub struct Typed<C> {
     pub(crate) bucket: Bucket,
     pub(crate) codec: C,
+    pub(crate) ttl: Option<Duration>,
 }
 
 /// The decoded values of a key.
@@ -41,6 +44,12 @@ pub struct Updated<T> {
 }
 
 impl<C: Codec> Typed<C> {
+    /// Sets the [time to live](crate::Put::ttl) of the values that [`put`](Self::put) and [`update`](Self::update) write.
+    pub fn ttl(mut self, ttl: Duration) -> Self {
+        self.ttl = Some(ttl);
+        self
+    }
+
     /// The bucket of bytes, for deletes, listings and requests with options.
     pub fn bytes(&self) -> &Bucket {
         &self.bucket
@@ -66,11 +75,12 @@ impl<C: Codec> Typed<C> {
         let bytes = self.codec.encode(value).map_err(|cause| Error::Codec {
             cause: cause.into(),
         })?;
-        self.bucket
-            .put(key, bytes)
-            .content_type(C::CONTENT_TYPE)
-            .context(context)
-            .await
+        let put = self.bucket.put(key, bytes).context(context);
+        let put = put.content_type(C::CONTENT_TYPE);
+        match self.ttl {
+            Some(ttl) => put.ttl(ttl).await,
+            None => put.await,
+        }
     }
 
     /// Reads a key, merges its siblings, changes the value, and replaces what was read (Voldemort's `applyUpdate`).

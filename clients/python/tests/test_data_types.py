@@ -38,7 +38,8 @@ def test_a_value_expires(cartwheel: Client, key: str) -> None:
     bucket = cartwheel.bucket("default")
     bucket.put(f"{key} long", b"1", ttl=timedelta(hours=1))
     bucket.put_many([PutItem(key, b"1")], ttl=0.1)
-    eventually(lambda: not bucket.get(key).values)
+    bucket.update(f"{key} updated", max, lambda _: b"1", ttl=0.1)
+    eventually(lambda: not bucket.get(key).values and not bucket.get(f"{key} updated").values)
     assert bucket.get(f"{key} long").values == [b"1"]
 
 

@@ -224,3 +224,24 @@ async fn the_ring_and_the_owners_of_a_key_are_returned() {
     let (locate, result): (Locate, _) = exchange(ask, &located).await;
     assert_eq!((locate.key, result.unwrap()), (Bytes::from("key"), located));
 }
+
+#[tokio::test]
+async fn an_update_has_the_time_to_live_of_its_typed_bucket() {
+    let node = Node::listen().await;
+    let (client, mut session) = node.connect(node.builder()).await;
+    let visits = client.bucket("default").json::<u32>();
+    let visits = visits.ttl(std::time::Duration::from_secs(2));
+    let update = visits.update("key", |_| 0, |old| old.unwrap_or(0) + 1);
+    let script = async {
+        let get = session.next().await;
+        session.answer(&get, &found("1")).await;
+        let put = session.next().await;
+        assert_eq!(body::<Put>(&put).ttl_ms, Some(2000));
+        let done = PutDone {
+            context: b"done"[..].into(),
+            explain: None,
+        };
+        session.answer(&put, &done).await;
+    };
+    assert_eq!(join(update, script).await.0.unwrap().value, 2);
+}

@@ -74,5 +74,5 @@ class ScanOptions(TypedDict, total=False):
     """Seconds for each page."""
 
 
-class UpdateOptions(ReadOptions, WriteOptions, total=False):
+class UpdateOptions(ReadOptions, ExpiringOptions, total=False):
     """Options of `update`, which reads and writes."""

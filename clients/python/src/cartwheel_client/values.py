@@ -37,7 +37,8 @@ class Object(Generic[T]):
         """The only value, or `None` for a missing key. Raises `Conflict` for siblings."""
         if len(self.values) > 1:
             conflict = Conflict(
-                f"the key has {len(self.values)} siblings: merge `values`, or use `update`"
+                f"the key has {len(self.values)} siblings: merge `values`, or use `update`; "
+                "in a bucket of sets, use `set(key).elements()`"
             )
             conflict.values, conflict.context = self.values, self.context
             raise conflict

@@ -64,8 +64,10 @@ class Operations(Generic[T]):
         request = Request(messages.GET, lambda: body, messages.got)
         return self._object((yield from self._ask(request, key, deadline)))
 
-    def write(self, item: PutItem[T], levels: Quorums, deadline: float) -> Steps[Written]:
-        return self._send(messages.PUT, self._put(item, levels), deadline)
+    def write(
+        self, item: PutItem[T], levels: Quorums, expiry: Terms, deadline: float
+    ) -> Steps[Written]:
+        return self._send(messages.PUT, self._put(item, levels, expiry), deadline)
 
     def get_many(self, keys: Iterable[Key], options: Options) -> Steps[list[Object[T]]]:
         if isinstance(keys, str | bytes):

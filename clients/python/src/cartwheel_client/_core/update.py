@@ -5,9 +5,10 @@ from typing import Generic, TypeVar
 
 from ..errors import ContextRequired, RecordTooLarge, TooManySiblings
 from ..values import Key, Object, PutItem, Updated
-from .items import READ_OPTIONS, WRITE_OPTIONS, key_bytes, quorums
+from .items import READ_OPTIONS, key_bytes, quorums
 from .operations import Operations, Options
 from .steps import Steps
+from .terms import EXPIRING_OPTIONS, terms
 
 T = TypeVar("T")
 
@@ -32,7 +33,8 @@ class Update(Generic[T]):
             resolve,
             change,
         )
-        self._levels = quorums(options, READ_OPTIONS | WRITE_OPTIONS)
+        self._levels = quorums(options, READ_OPTIONS | EXPIRING_OPTIONS)
+        self._terms = terms(options)
         self._deadline = bucket.deadline(options)
         self._rounds = 0
 
@@ -65,7 +67,8 @@ class Update(Generic[T]):
 
     def _write(self, value: T, context: bytes) -> Steps[bytes]:
         item = PutItem(self._key, value, context)
-        return (yield from self._bucket.write(item, self._levels, self._deadline)).context
+        write = self._bucket.write(item, self._levels, self._terms, self._deadline)
+        return (yield from write).context
 
     def _merged(self, values: Sequence[T]) -> T:
         return values[0] if len(values) == 1 else self._resolve(list(values))
