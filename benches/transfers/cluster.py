@@ -30,6 +30,10 @@ class Build:
         asked = subprocess.run([self.program, command, "--help"], capture_output=True, timeout=30)
         return asked.returncode == 0
 
+    def has_flag(self, command: str, flag: str) -> bool:
+        asked = subprocess.run([self.program, command, "--help"], capture_output=True, timeout=30)
+        return flag.encode() in asked.stdout
+
 
 class Cluster:
     def __init__(self, build: Build, directory: Path) -> None:

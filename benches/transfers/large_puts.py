@@ -14,6 +14,8 @@ def turn(build: Build, seconds: int, parent: Path) -> Result:
     """Each turn has a new cluster, so that no build pays for the compactions of the other."""
     flags = ["--workload=put", "--connections=6", "--depth=4", "--timeout=60000"]
     flags += [f"--value-size={VALUE_BYTES}", f"--seconds={seconds}"]
+    # The deletion of the keys would count as the cost of the puts.
+    flags += ["--keep"] if build.has_flag("bench", "--keep") else []
     with running(build, parent) as cluster:
         cpu_before = cluster.cpu_seconds()
         report = cluster.ask("bench", *flags, limit=seconds + 120)
