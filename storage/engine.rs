@@ -15,6 +15,7 @@ use rocksdb::{
     WriteOptions,
 };
 
+use crate::compaction_throttle::CompactionThrottle;
 use crate::directory::Lock;
 use crate::ingestion::StagedFile;
 use crate::journal::Journal;
@@ -30,6 +31,7 @@ const ARENA_LEN: usize = 16 * 1024;
 
 pub(crate) struct Engine {
     pub(crate) db: DB,
+    pub(crate) throttle: CompactionThrottle,
     from_memory: ReadOptions,
     from_disk: ReadOptions,
     uncached: ReadOptions,
@@ -61,14 +63,15 @@ impl Engine {
             source,
         };
         log_check::check(path)?;
+        let throttle = CompactionThrottle::default();
         if log_check::lacks_logs(path).map_err(io)? {
             check_without_logs(path, accept_lost_writes)?;
             // RocksDB refuses to chain logs if no log exists, as after a crash during the first open. Opening without
             // chaining creates a log; the synced mark still shows whether a write was lost.
-            drop(database(path, resources, extensions, false)?);
+            drop(database(path, resources, extensions, &throttle, false)?);
         }
         let (mark, synced) = SyncedMark::open(path).map_err(io)?;
-        let db = database(path, resources, extensions, true)?;
+        let db = database(path, resources, extensions, &throttle, true)?;
         let found = db.latest_sequence_number();
         let lost = synced.filter(|synced| *synced > found);
         let lost = lost.map(|synced| loss_of(path, synced, found));
@@ -84,6 +87,7 @@ impl Engine {
         }
         Ok(Self {
             db,
+            throttle,
             from_memory: tuning::from_memory(),
             from_disk: ReadOptions::default(),
             uncached: tuning::uncached(),
@@ -294,6 +298,7 @@ impl Journal for Arc<Engine> {
         for bulk in bulks {
             if let Bulk::Drop(slice) = bulk {
                 dropped::note(self.path(), *slice);
+                self.throttle.set_reclaiming(true);
             } else if let Some(file) = StagedFile::of(bulk) {
                 self.sync()?;
                 file.leaves_are_synced();
@@ -397,11 +402,12 @@ fn database(
     path: &Path,
     resources: tuning::Resources,
     extensions: &[&'static str],
+    throttle: &CompactionThrottle,
     chains_logs: bool,
 ) -> Result<DB, OpenError> {
     let extensions = extensions.iter().copied().map(Family::Extension);
     let known: Vec<Family> = Family::OURS.into_iter().chain(extensions).collect();
-    let mut families = tuning::families(&known, resources);
+    let mut families = tuning::families(&known, resources, throttle);
     families.extend(unknown_families(path, &known));
     let unopened = |source| OpenError::RocksDb {
         path: path.to_owned(),

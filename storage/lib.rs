@@ -12,6 +12,7 @@
 
 mod commit;
 mod commit_number;
+mod compaction_throttle;
 mod creation;
 mod directory;
 mod disk_watch;

@@ -39,6 +39,7 @@ pub(crate) fn run(engine: &Engine, partitions: u32, closed: &Receiver<()>) {
         if let Err(error) = reclaimed {
             tracing::warn!(%error, "could not reclaim the disk space of removed records");
         }
+        engine.throttle.set_reclaiming(slices > 0);
     }
 }
 
@@ -73,9 +74,10 @@ fn reclaim_dropped(
     })
 }
 
-/// Runs a compaction. The compaction waits for a flush, which RocksDB may drop if another flush begins at the same
+/// Runs a throttled compaction. It waits for a flush, which RocksDB may drop if another flush begins at the same
 /// moment, so the flush is requested repeatedly.
 fn flushing(engine: &Engine, compact: impl FnOnce() -> bool) -> bool {
+    engine.throttle.set_reclaiming(true);
     let (running, ended) = sync_channel::<()>(0);
     thread::scope(|scope| {
         scope.spawn(move || {

@@ -65,7 +65,7 @@ pub struct RocksStore {
     requests: SyncSender<Request>,
     tables: SyncSender<staging::Request>,
     threads: Mutex<Vec<JoinHandle<()>>>,
-    /// The threads that reclaim and sample disk space. Each ends when its sender is dropped.
+    /// The threads that reclaim and sample disk space, and throttle compactions. Each ends when its sender is dropped.
     background: Mutex<Vec<(SyncSender<()>, JoinHandle<()>)>>,
     disk: Arc<DiskWatch>,
     identity: Identity,
@@ -179,8 +179,15 @@ impl RocksStore {
         let reclaiming = spawn("reclaim", move || reclaim::run(&own, partitions, &closed))?;
         let ((watches, ended), watch) = (sync_channel(0), Arc::clone(&disk));
         let watching = spawn("disk-watch", move || watch.run(&ended))?;
+        let ((throttles, ended), own, watch) =
+            (sync_channel(0), Arc::clone(&engine), Arc::clone(&disk));
+        let throttling = spawn("throttle", move || own.throttle.watch(&own, &watch, &ended))?;
         Ok(Self {
-            background: Mutex::new(vec![(open, reclaiming), (watches, watching)]),
+            background: Mutex::new(vec![
+                (open, reclaiming),
+                (watches, watching),
+                (throttles, throttling),
+            ]),
             disk,
             engine,
             health,

@@ -7,6 +7,7 @@ use rocksdb::{
     ReadTier, WriteOptions,
 };
 
+use crate::compaction_throttle::CompactionThrottle;
 use crate::packs;
 
 #[derive(Clone, Copy, Debug)]
@@ -120,7 +121,11 @@ pub(crate) fn bound_open_files(options: &mut Options, open_files_max: Option<u32
 }
 
 /// The families with their options; they share one block cache.
-pub(crate) fn families(families: &[Family], resources: Resources) -> Vec<ColumnFamilyDescriptor> {
+pub(crate) fn families(
+    families: &[Family],
+    resources: Resources,
+    throttle: &CompactionThrottle,
+) -> Vec<ColumnFamilyDescriptor> {
     let cache = Cache::new_hyper_clock_cache(resources.block_cache_bytes, 0);
     let descriptor = |family: &Family| {
         let memtable_bytes = memtable_bytes(*family, resources.memtable_bytes);
@@ -131,7 +136,12 @@ pub(crate) fn families(families: &[Family], resources: Resources) -> Vec<ColumnF
                 options.add_compact_on_deletion_collector_factory(128, 64, 0.5)
             }
             Family::Trees => tune_for_leaves(&mut options, &cache),
-            Family::Objects => divide_memtable(&mut options, memtable_bytes),
+            Family::Objects => {
+                divide_memtable(&mut options, memtable_bytes);
+                options.set_compaction_filter_factory(throttle.clone());
+                // With a filter, RocksDB would by default rewrite every table after thirty days.
+                options.set_periodic_compaction_seconds(0);
+            }
             _ => {}
         }
         ColumnFamilyDescriptor::new(family.name(), options)

@@ -1,0 +1,148 @@
+//! Throttles the compactions that reclaim disk space (decision 83).
+//!
+//! The rate limiter of RocksDB is fixed at the opening, and would slow the compactions that writes wait for. So the
+//! throttle is a compaction filter that keeps every record, and rests on the thread of the compaction.
+
+use std::ffi::CStr;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use cartwheel::store::{CommitStats, DiskPressure, StoreStats};
+use rocksdb::CompactionDecision;
+use rocksdb::compaction_filter::CompactionFilter;
+use rocksdb::compaction_filter_factory::{CompactionFilterContext, CompactionFilterFactory};
+
+use crate::disk_watch::DiskWatch;
+use crate::engine::Engine;
+use crate::stats;
+use crate::tuning::SLOWING_TABLES;
+
+/// A throttled compaction rests this many times as long as it works.
+const DELAY_FACTOR: u32 = 7;
+
+/// The bytes of records between two rests: about a millisecond of work.
+const STEP_BYTES: usize = 128 * 1024;
+
+/// Closing the store waits for the rest to end.
+const REST_MAX: Duration = Duration::from_millis(500);
+
+const SAMPLE_EVERY: Duration = Duration::from_millis(500);
+
+/// RocksDB runs one compaction at a time, so a throttled one must finish well before level 0 stalls writes.
+const BACKLOG_TABLES: u64 = SLOWING_TABLES as u64 / 2;
+
+#[derive(Clone, Default)]
+pub(crate) struct CompactionThrottle(Arc<State>);
+
+#[derive(Default)]
+struct State {
+    is_reclaiming: AtomicBool,
+    is_urgent: AtomicBool,
+}
+
+impl CompactionThrottle {
+    /// While the store reclaims space, automatic compactions are throttled too: a flushed range deletion starts them.
+    pub(crate) fn set_reclaiming(&self, is_reclaiming: bool) {
+        self.0.is_reclaiming.store(is_reclaiming, Relaxed);
+    }
+
+    /// Lifts the throttle whenever compactions are urgent, until the sender of `closed` is dropped.
+    pub(crate) fn watch(&self, engine: &Engine, disk: &DiskWatch, closed: &Receiver<()>) {
+        while closed.recv_timeout(SAMPLE_EVERY) == Err(RecvTimeoutError::Timeout) {
+            let is_urgent = self.0.is_reclaiming.load(Relaxed)
+                && is_urgent(
+                    &stats::of(engine, CommitStats::default()),
+                    disk.usage().pressure(),
+                );
+            self.0.is_urgent.store(is_urgent, Relaxed);
+        }
+    }
+
+    fn rest_after(&self, work: Duration) -> Duration {
+        match self.0.is_reclaiming.load(Relaxed) && !self.0.is_urgent.load(Relaxed) {
+            true => work.saturating_mul(DELAY_FACTOR).min(REST_MAX),
+            false => Duration::ZERO,
+        }
+    }
+}
+
+fn is_urgent(stats: &StoreStats, pressure: DiskPressure) -> bool {
+    let has_backlog = stats.level_files[0] >= BACKLOG_TABLES && stats.pending_compaction_bytes > 0;
+    has_backlog || stats.is_stalled || pressure >= DiskPressure::Low
+}
+
+impl CompactionFilterFactory for CompactionThrottle {
+    type Filter = Step;
+
+    fn create(&mut self, _: CompactionFilterContext) -> Step {
+        Step {
+            throttle: self.clone(),
+            began: Instant::now(),
+            bytes: 0,
+        }
+    }
+
+    fn name(&self) -> &CStr {
+        c"cartwheel.throttle"
+    }
+}
+
+/// The work of one compaction since its last rest.
+pub(crate) struct Step {
+    throttle: CompactionThrottle,
+    began: Instant,
+    bytes: usize,
+}
+
+impl CompactionFilter for Step {
+    fn filter(&mut self, _level: u32, key: &[u8], value: &[u8]) -> CompactionDecision {
+        self.bytes += key.len() + value.len();
+        if self.bytes >= STEP_BYTES {
+            let rest = self.throttle.rest_after(self.began.elapsed());
+            if !rest.is_zero() {
+                thread::park_timeout(rest);
+            }
+            (self.began, self.bytes) = (Instant::now(), 0);
+        }
+        CompactionDecision::Keep
+    }
+
+    fn name(&self) -> &CStr {
+        CompactionFilterFactory::name(&self.throttle)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_compaction_that_reclaims_space_and_is_not_urgent_rests() {
+        let (throttle, work) = (CompactionThrottle::default(), Duration::from_millis(2));
+        assert_eq!(throttle.rest_after(work), Duration::ZERO);
+        throttle.set_reclaiming(true);
+        assert_eq!(throttle.rest_after(work), Duration::from_millis(14));
+        assert_eq!(throttle.rest_after(Duration::MAX), REST_MAX);
+        throttle.0.is_urgent.store(true, Relaxed);
+        assert_eq!(throttle.rest_after(work), Duration::ZERO);
+    }
+
+    #[test]
+    fn a_backlog_a_write_stall_or_a_low_disk_lifts_the_throttle() {
+        let stats = |tables, pending_compaction_bytes, is_stalled| StoreStats {
+            level_files: [tables, 0, 0, 0, 0, 0, 0],
+            pending_compaction_bytes,
+            is_stalled,
+            ..StoreStats::default()
+        };
+        assert!(!is_urgent(&stats(15, 1, false), DiskPressure::Normal));
+        assert!(!is_urgent(&stats(16, 0, false), DiskPressure::Normal));
+        assert!(is_urgent(&stats(16, 1, false), DiskPressure::Normal));
+        assert!(is_urgent(&stats(0, 0, true), DiskPressure::Normal));
+        assert!(is_urgent(&stats(0, 0, false), DiskPressure::Low));
+    }
+}
