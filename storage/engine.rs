@@ -2,6 +2,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::{io, iter, mem};
 
 use bytes::{Bytes, BytesMut};
@@ -39,6 +40,7 @@ pub(crate) struct Engine {
     mark: SyncedMark,
     /// Whether the store was opened despite lost synced writes.
     has_lost: bool,
+    is_closing: AtomicBool,
     /// The directory lock is the last field, so that it is released after the database is closed.
     _lock: Lock,
 }
@@ -94,6 +96,7 @@ impl Engine {
             unsynced: tuning::unsynced(),
             mark,
             has_lost,
+            is_closing: AtomicBool::new(false),
             _lock: lock,
         })
     }
@@ -239,7 +242,13 @@ impl Engine {
 
     /// Stops RocksDB's own threads, so that the process can exit while the database is open.
     pub(crate) fn end_background_work(&self) {
+        self.is_closing.store(true, Ordering::SeqCst);
         self.db.cancel_all_background_work(true);
+    }
+
+    /// Whether compactions are cancelled. The bindings report neither the error nor the success of a compaction.
+    pub(crate) fn is_closing(&self) -> bool {
+        self.is_closing.load(Ordering::SeqCst)
     }
 
     fn value(

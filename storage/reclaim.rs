@@ -69,9 +69,10 @@ fn reclaim_dropped(
             .iter()
             .all(|(from, until)| engine.compact_records(from, until))
     };
-    attempt(mark, || {
-        flushing(engine, compact) && slices.values().all(|file| fs::remove_file(file).is_ok())
-    })
+    // A compaction that a close has cancelled begins again after the next opening.
+    let forget =
+        || engine.is_closing() || slices.values().all(|file| fs::remove_file(file).is_ok());
+    attempt(mark, || flushing(engine, compact) && forget())
 }
 
 /// Runs a throttled compaction. It waits for a flush, which RocksDB may drop if another flush begins at the same

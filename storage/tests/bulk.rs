@@ -166,3 +166,38 @@ fn tables_beside_writes_are_compacted_together_and_only_after_the_last_one() {
         park_timeout(Duration::from_millis(50));
     }
 }
+
+#[test]
+fn a_close_during_the_compaction_of_a_dropped_slice_leaves_the_slice_to_compact() {
+    let directory = TempDir::new().unwrap();
+    let (path, store) = (directory.path(), Rocks::at(directory.path()));
+    (2..=20).for_each(|n| ingest(&store, table(n)));
+    let (before, began) = (bytes_of(path, "sst"), Instant::now());
+    for n in [2, 20] {
+        commit(&store, Bulk::Drop(slice(n)));
+    }
+    let is_noted = || path.join("cartwheel.dropped-0-20").exists();
+    while is_noted() && !path.join("cartwheel.compacting").exists() {
+        assert!(began.elapsed() < Duration::from_secs(120));
+        park_timeout(Duration::from_millis(1));
+    }
+    drop(store);
+    assert!(is_noted() || bytes_of(path, "sst") < before);
+    assert!(!path.join("cartwheel.compacting").exists());
+}
+
+#[test]
+fn the_compaction_throttle_is_installed_and_starts_no_periodic_compactions() {
+    let directory = TempDir::new().unwrap();
+    drop(Rocks::at(directory.path()));
+    let files = fs::read_dir(directory.path()).unwrap().flatten();
+    let mut files = files.filter(|file| file.file_name().to_string_lossy().starts_with("OPTIONS-"));
+    let options = fs::read_to_string(files.next().unwrap().path()).unwrap();
+    let mut families = options.split("[CFOptions");
+    let throttled = families.find(|own| own.contains("cartwheel.throttle"));
+    assert!(
+        throttled
+            .unwrap()
+            .contains("periodic_compaction_seconds=0\n")
+    );
+}
