@@ -184,6 +184,9 @@ class Cluster:
         """A node idles for 10 to 20 s before it compacts the slices that it has dropped."""
         return any(any(self.data(node).rglob("cartwheel.dropped-*")) for node in self.nodes)
 
+    def compacts(self) -> bool:
+        return any(any(self.data(node).rglob("cartwheel.compacting")) for node in self.nodes)
+
     def settle(self, limit: float) -> bool:
         """Whether flushes, compactions and cleanup have ended within `limit` seconds."""
         return poll(lambda: self.is_idle() and not self.owes_compaction(), limit, pause=0)

@@ -12,7 +12,8 @@ from .results import Drop, Result
 
 # Asking for the progress costs the nodes more than asking for the end.
 PROGRESS_SECONDS = 1.0
-DROP_SECONDS = 40
+COMPACTION_WAIT_SECONDS = 60
+DROP_SECONDS = 300
 
 
 @dataclass(frozen=True)
@@ -118,7 +119,7 @@ def beside_clients(
     window: float,
     limit: float,
 ) -> tuple[Move, Result]:
-    """Measures a transfer into a node to which no client is connected."""
+    """Measures a transfer into a node to which no client is connected, and a join's cleanup."""
     with requesting(cluster, data, cluster.endpoints(without=node)) as clients:
         before = clients.baseline()
         first = len(clients.seconds())
@@ -126,7 +127,28 @@ def beside_clients(
         result = move.measure(window, limit, clients)
         result.p99_before_ms = before
         result.p99_during_ms, result.failed_requests = clients.since(first)
+        if move.job == "Rebalance" and not result.is_window:
+            result.remarks.append(cleanup_beside(cluster, clients))
     return move, result
+
+
+def cleanup_beside(cluster: Cluster, clients: Clients) -> str:
+    """The clients' p99 while former owners compact the slices that they have dropped."""
+
+    def compacts() -> bool:
+        clients.seconds()
+        return cluster.compacts()
+
+    if not poll(compacts, COMPACTION_WAIT_SECONDS):
+        return "NO COMPACTION of dropped slices"
+    first = len(clients.seconds())
+    is_complete = poll(lambda: not compacts() and not cluster.owes_compaction(), DROP_SECONDS)
+    during = [second.p99_ms for second in clients.wait_for(first + 1)[first:]]
+    median, failed = clients.since(first)
+    return (
+        f"dropped slices {'compacted in' if is_complete else 'NOT COMPACTED after'} {len(during)} s, "
+        f"with p99 {median:.1f} ms (worst second {max(during):.1f}) and {failed} failed requests"
+    )
 
 
 def founders_bytes(cluster: Cluster) -> int:
