@@ -41,6 +41,12 @@ impl Problem {
         Self::new(StatusCode::BAD_REQUEST, "BadRequest", detail)
     }
 
+    /// Adds what to do to the detail.
+    pub fn with_hint(mut self, hint: &str) -> Self {
+        self.detail = format!("{}; {hint}", self.detail);
+        self
+    }
+
     /// This error after an earlier round of the write that may have been applied.
     pub fn in_doubt(self) -> Self {
         Self {

@@ -51,9 +51,15 @@ impl Gateway {
         self.services.cluster_clock.now()
     }
 
-    /// The policy of a bucket. A node that lacks the bucket asks its peers before it returns `UnknownBucket`.
-    pub async fn bucket(&self, name: &str) -> Result<Arc<Bucket>, RequestError> {
-        let ring = self.services.shards.unknown.buckets.ring_of(name).await?;
+    /// The policy of a bucket. A node that lacks the bucket asks its peers before it returns `UnknownBucket`, or
+    /// `TimedOut` after `timeout_ms` (zero is the node's default).
+    pub async fn bucket(&self, name: &str, timeout_ms: u32) -> Result<Arc<Bucket>, RequestError> {
+        let shards = &self.services.shards;
+        if let Ok(bucket) = shards.ring.read().bucket(name) {
+            return Ok(Arc::clone(bucket));
+        }
+        let wait = shards.time_limit(timeout_ms);
+        let ring = shards.unknown.buckets.ring_within(name, wait).await?;
         ring.bucket(name).cloned()
     }
 

@@ -112,7 +112,7 @@ async fn read(call: Call<'_>) -> Result<Response, Problem> {
         },
         has_more,
     ) = get(&call, false).await?;
-    let value_type = call.gateway.bucket(&call.bucket).await?.value_type;
+    let value_type = call.gateway.bucket(&call.bucket, 0).await?.value_type;
     let response = match &values[..] {
         [] => {
             Problem::new(StatusCode::NOT_FOUND, "NotFound", "the key has no value").into_response()

@@ -140,7 +140,7 @@ fn as_json(keys: &[Bytes]) -> Vec<JsonKey> {
 
 async fn page(call: &Call<'_>, query: &ListQuery) -> Result<Scanned, Problem> {
     let scan = query.scan(&call.bucket)?;
-    let bucket = call.gateway.bucket(&call.bucket).await?;
+    let bucket = call.gateway.bucket(&call.bucket, 0).await?;
     if query.has_range() || bucket.ordered {
         return Ok(call.ask(&scan).await?);
     }

@@ -64,7 +64,13 @@ async fn post(mut call: Call<'_>) -> Result<Response, Problem> {
         ));
     }
     let query: KeyQuery = call.query()?;
-    let (update, value) = call.json::<Operation>().await?.update_and_value()?;
+    let hint = "the body is exactly one operation: add, remove or increment";
+    let operation = call.json::<Operation>().await;
+    let (update, value) = operation
+        .map_err(|problem| problem.with_hint(hint))?
+        .update_and_value()?;
+    // The stamp must not be older than a bucket that the node has just learned of.
+    call.gateway.bucket(&call.bucket, query.timeout_ms).await?;
     let (given, is_increment) = (given_id(&call)?, matches!(update, Update::Increment(_)));
     if is_increment && given.is_some() {
         return Err(Problem::bad_request(

@@ -67,7 +67,7 @@ async fn put(mut call: Call<'_>) -> Result<Response, Problem> {
         })
     };
     let (condition, context) = condition_and_context(&call)?;
-    check_time(&call, condition).await?;
+    check_time(&call, condition, query.timeout_ms).await?;
     let mut put = Put {
         bucket: call.bucket.clone(),
         key: query.key(&call)?,
@@ -96,7 +96,7 @@ async fn delete(call: Call<'_>) -> Result<Response, Problem> {
     check_headers(&call)?;
     let query: KeyQuery = call.query()?;
     let (condition, context) = condition_and_context(&call)?;
-    check_time(&call, condition).await?;
+    check_time(&call, condition, query.timeout_ms).await?;
     let mut delete = Delete {
         bucket: call.bucket.clone(),
         key: query.key(&call)?,
@@ -134,9 +134,18 @@ pub fn check_headers(call: &Call<'_>) -> Result<(), Problem> {
 /// A node can't tell how long a write was delayed in a proxy or a network partition, so only the client may choose the
 /// time of arrival as the timestamp. `If-Match` fails after a later write, and needs no timestamp; `If-None-Match`
 /// holds again after a delete.
-async fn check_time(call: &Call<'_>, condition: Option<Condition>) -> Result<(), Problem> {
+async fn check_time(
+    call: &Call<'_>,
+    condition: Option<Condition>,
+    timeout_ms: u32,
+) -> Result<(), Problem> {
     // Every write waits for this lookup, so that its stamp is not older than a bucket that the node has just learned of.
-    let is_lww = call.gateway.bucket(&call.bucket).await?.conflict == ConflictRule::Lww;
+    let is_lww = call
+        .gateway
+        .bucket(&call.bucket, timeout_ms)
+        .await?
+        .conflict
+        == ConflictRule::Lww;
     if !is_lww || condition == Some(Condition::Unchanged) || call.head.headers.contains_key(TIME) {
         return Ok(());
     }

@@ -318,6 +318,8 @@ async fn sets_and_counters_by_http(user: &User) {
         user.post(cart, r#"{"increment":1}"#).await.problem(),
         "400 WrongType"
     );
+    let two = user.post(cart, r#"{"add":"jam","remove":"milk"}"#).await;
+    assert!(two.json()["detail"].to_string().contains("exactly one"));
     let keyed = user
         .http(
             &format!("POST {hits}"),

@@ -192,3 +192,14 @@ async fn no_stop_is_safe_before_the_stores_of_a_new_cluster_are_known_to_be_comp
     assert!(!client.repair().await.unwrap().is_rebuilding);
     run(&check).await.ok();
 }
+
+#[tokio::test]
+async fn a_write_to_an_unknown_bucket_waits_for_the_peers_only_until_its_timeout() {
+    let cluster = Cluster::start().await;
+    let address = address_of(&cluster.endpoint(1));
+    cluster.freeze(2).await;
+    cluster.freeze(3).await;
+    let put = "PUT /v1/buckets/none/keys/a?timeout_ms=50";
+    let problem = send(&TcpConnect, &address, put, &[], b"").await.problem();
+    assert!(problem.ends_with("TimedOut"), "{problem}");
+}
