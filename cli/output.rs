@@ -1,5 +1,6 @@
 //! Output of commands: a table for people or JSON for scripts, never mixed.
 
+use std::fmt::Display;
 use std::io::{self, Write};
 
 use cartwheel::bucket::BucketDurability;
@@ -63,6 +64,12 @@ pub fn table(headings: &[&str]) -> Table {
     table.set_content_arrangement(ContentArrangement::Dynamic);
     table.set_header(headings);
     table
+}
+
+/// A number with a noun whose plural ends in "s": "1 file", "2 files".
+pub fn counted<N: Display + PartialEq + From<u8>>(number: N, noun: &str) -> String {
+    let ending = if number == N::from(1) { "" } else { "s" };
+    format!("{number} {noun}{ending}")
 }
 
 /// The width of a plain terminal.

@@ -98,15 +98,14 @@ impl Report {
             seconds,
         } = self;
         let (records, bytes, rate) = (
-            totals.records,
+            output::counted(totals.records, "record"),
             size(totals.bytes),
             totals.bytes as f64 / 1e6 / seconds,
         );
-        let noun = if records == 1 { "record" } else { "records" };
         let reused = (totals.reused_bytes > 0)
             .then(|| format!(", and reused {}", size(totals.reused_bytes)));
         format!(
-            "Backup {backup} ({state}): {verb} {records} {noun}, {bytes}, in {seconds:.1} s ({rate:.1} MB/s){}.",
+            "Backup {backup} ({state}): {verb} {records}, {bytes}, in {seconds:.1} s ({rate:.1} MB/s){}.",
             reused.unwrap_or_default()
         )
     }
@@ -160,10 +159,10 @@ async fn verify(location: &str, id: Option<&str>, format: Option<Format>) -> Res
     backup::verify(&repository, &manifest, None).await?;
     Ok(output::show(format, &manifest.summary(), |own| {
         format!(
-            "Backup {} ({}) is intact: {} files, {}.",
+            "Backup {} ({}) is intact: {}, {}.",
             own.backup,
             own.state,
-            own.files,
+            output::counted(own.files, "file"),
             size(own.size)
         )
     })?)
@@ -205,9 +204,9 @@ async fn prune(
 ) -> Result<(), Failure> {
     let pruned = backup::prune(&Repository::open(location)?, keep, verifies).await?;
     Ok(output::show(format, &pruned, |own| {
-        let (removed, kept) = (own.removed.len(), own.kept.len());
+        let (removed, kept) = (output::counted(own.removed.len(), "backup"), own.kept.len());
         format!(
-            "Removed {removed} backups, kept {kept}, and freed {}.",
+            "Removed {removed}, kept {kept}, and freed {}.",
             size(own.freed_bytes)
         )
     })?)

@@ -162,7 +162,7 @@ pub enum RequestError {
     /// time is wrong. A client that is still waiting resends the write with a new stamp, unless the stamp is too old and
     /// an earlier attempt is in doubt.
     #[error(
-        "the write is stamped {offset_ms} ms from the time of the cluster: stamp it again, unless an earlier attempt is in doubt"
+        "the write is stamped {offset_ms} ms from the time of the cluster, or before its bucket was created or truncated: stamp it again, unless an earlier attempt is in doubt"
     )]
     WrongStamp {
         /// The stamp minus the cluster time.
