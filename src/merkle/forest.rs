@@ -50,9 +50,11 @@ impl Forest {
     pub(crate) fn prefetch<'a>(&self, keys: impl Iterator<Item = &'a StoredKey>) {
         let leaves = keys.filter_map(|key| {
             let tree = self.trees.get(&key.slice())?;
-            tree.leaf(leaf_of(key.hash(), self.partition_bits))
+            let leaf = leaf_of(key.hash(), self.partition_bits);
+            // The bucket bits of a leaf are in another cache line than its sum.
+            Some(tree.leaf(leaf)?.records ^ tree.buckets.get(usize::from(leaf))?)
         });
-        black_box(leaves.fold(0, |all, leaf| all ^ leaf.records));
+        black_box(leaves.fold(0, |all, leaf| all ^ leaf));
     }
 
     /// Replaces the record of a key; `new` is `None` if the record is removed.
