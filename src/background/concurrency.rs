@@ -24,6 +24,21 @@ pub struct ClientLoad {
     pub slow: u64,
 }
 
+impl ClientLoad {
+    /// The requests since an earlier count.
+    pub(super) fn since(self, earlier: Self) -> Self {
+        Self {
+            answered: self.answered.saturating_sub(earlier.answered),
+            slow: self.slow.saturating_sub(earlier.slow),
+        }
+    }
+
+    /// Whether so many requests are slow that background jobs must yield.
+    pub(super) fn is_slow(self) -> bool {
+        self.slow * REQUESTS_PER_SLOW_ONE > self.answered
+    }
+}
+
 /// The last counts of answered and slow client requests that a peer has reported.
 #[derive(Debug, Default)]
 pub struct RemoteLoad(Option<(u64, u64)>);
@@ -82,11 +97,9 @@ impl ConcurrencyLimit {
     /// Adjusts the limit, given the outcome of a batch of deliveries and the client request counts after the batch.
     pub fn observe(&mut self, outcome: Delivered, requests: ClientLoad) {
         let seen = std::mem::replace(&mut self.seen, requests);
-        let answered = requests.answered.saturating_sub(seen.answered);
-        let slow = requests.slow.saturating_sub(seen.slow);
         let (tried, delivered) = (u64::from(outcome.tried), u64::from(outcome.delivered));
         let failed = tried.saturating_sub(delivered);
-        self.is_yielding = slow * REQUESTS_PER_SLOW_ONE > answered;
+        self.is_yielding = requests.since(seen).is_slow();
         let too_many = self.is_yielding || failed * DELIVERIES_PER_FAILURE > tried;
         self.at_once = match too_many {
             true => (self.at_once / 2).max(1),

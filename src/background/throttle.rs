@@ -60,9 +60,11 @@ pub struct Throttle {
     steps: u64,
     /// The smoothed duration of a probe: the fixed cost of a step.
     fixed: Option<Duration>,
-    /// The start of the window in which client load is measured, and the count of client requests at that time.
-    window: Option<(Moment, u64)>,
+    /// The start of the window in which client load is measured, and the counts of client requests at that time.
+    window: Option<(Moment, ClientLoad)>,
     is_under_load: bool,
+    /// Whether client requests were slow in the last window. Most steps are too short to see a slow request end.
+    was_slow: bool,
 }
 
 impl Default for Throttle {
@@ -75,6 +77,7 @@ impl Default for Throttle {
             fixed: None,
             window: None,
             is_under_load: true,
+            was_slow: false,
         }
     }
 }
@@ -91,7 +94,7 @@ impl Throttle {
 
     /// Whether slow client requests throttle the job.
     pub fn is_yielding(&self) -> bool {
-        self.bound.is_yielding()
+        self.bound.is_yielding() || self.was_slow
     }
 
     /// The number of deliveries that may be in flight. Slow client requests lower this number.
@@ -116,7 +119,7 @@ impl Throttle {
         if self.is_under_load {
             self.resize(took, step.read.max(step.outcome.tried.into()));
         }
-        self.count(requests.answered, now);
+        self.count(requests, now);
         match self.is_under_load {
             true => took.min(DELAY_MAX + working_time(step.bytes)) * self.delay_factor(step),
             false => Duration::ZERO,
@@ -154,11 +157,13 @@ impl Throttle {
         self.steps += 1;
     }
 
-    fn count(&mut self, answered: u64, now: Moment) {
-        let (since, before) = *self.window.get_or_insert((now, answered));
+    fn count(&mut self, requests: ClientLoad, now: Moment) {
+        let (since, before) = *self.window.get_or_insert((now, requests));
         if now.since(since) >= WINDOW {
-            self.is_under_load = answered.saturating_sub(before) >= WINDOW_REQUESTS;
-            self.window = Some((now, answered));
+            let new = requests.since(before);
+            self.is_under_load = new.answered >= WINDOW_REQUESTS;
+            self.was_slow = self.is_under_load && new.is_slow();
+            self.window = Some((now, requests));
         }
     }
 }
@@ -216,6 +221,28 @@ mod tests {
     #[test]
     fn probes_that_cost_nothing_starve_no_copy() {
         assert!(settled(0, 1000).0 >= 15);
+    }
+
+    #[test]
+    fn slow_requests_lengthen_the_delay_also_of_the_steps_that_see_none() {
+        let step = StepReport {
+            delay_factor: 3,
+            ..StepReport::default()
+        };
+        let delays = |requests_per_slow_one: u64| {
+            let mut throttle = Throttle::default();
+            // One request ends during each step of 2 ms.
+            let delays = (0..1000).map(|answered: u64| {
+                let slow = answered / requests_per_slow_one;
+                let now = Moment::default().after(Duration::from_millis(2 * answered));
+                throttle.observe(&step, DELAY_MAX, ClientLoad { answered, slow }, now)
+            });
+            delays
+                .skip(500)
+                .filter(|delay| *delay == DELAY_MAX * 3)
+                .count()
+        };
+        assert_eq!([delays(10), delays(100)], [500, 5]);
     }
 
     #[test]
