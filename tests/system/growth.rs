@@ -3,6 +3,7 @@
 //! The load itself sends more bytes while slices move: its requests go to old and new owners. So each change is held
 //! for a time before its copies begin, which shows the bytes of the load alone.
 
+use std::num::NonZeroU64;
 use std::time::{Duration, Instant};
 
 use cartwheel::layout::{Phase, View};
@@ -35,6 +36,9 @@ pub struct Growth {
     /// Runs, each on a new cluster. The median p99 and the bytes of each must be within their limits
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
     runs: u32,
+    /// Bytes per second of the rebalance on each node, as set by `cartwheel jobs throttle`
+    #[arg(long)]
+    throttle: Option<NonZeroU64>,
 }
 
 /// A cluster under load.
@@ -71,6 +75,9 @@ impl Growth {
     async fn run_once(&self, place: &Place, costs: &mut [Vec<Cost>]) -> Outcome {
         let cluster = Cluster::found(place, 1, &[]).await?;
         let data = Data::create(&cluster, self.keys, 1000).await?;
+        if let Some(limit) = self.throttle {
+            rebalance(&cluster, JobChange::Throttle(limit)).await?;
+        }
         let client = cluster.clients().follow_layout().build().await?;
         let mut growing = Growing {
             load: Load::new(&client, self.rate),
