@@ -41,9 +41,11 @@ impl Problem {
         Self::new(StatusCode::BAD_REQUEST, "BadRequest", detail)
     }
 
-    /// Adds what to do to the detail.
+    /// Adds what to do to the detail, if this is a [`Self::bad_request`].
     pub fn with_hint(mut self, hint: &str) -> Self {
-        self.detail = format!("{}; {hint}", self.detail);
+        if self.title == "BadRequest" {
+            self.detail = format!("{}; {hint}", self.detail);
+        }
         self
     }
 

@@ -1,7 +1,6 @@
 //! Resolves the bucket names in requests.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use actix::Recipient;
 use cartwheel::message::client::RequestError;
@@ -30,15 +29,5 @@ impl KnownBuckets {
             return Err(error);
         }
         Ok(self.ring.current())
-    }
-
-    /// Like [`Self::ring_of`], but fails with `TimedOut` after `wait`.
-    pub async fn ring_within(
-        &self,
-        bucket: &str,
-        wait: Duration,
-    ) -> Result<Arc<Ring>, RequestError> {
-        let asked = tokio::time::timeout(wait, self.ring_of(bucket)).await;
-        asked.unwrap_or_else(|_| Err(RequestError::no_reply_within(wait)))
     }
 }

@@ -52,15 +52,23 @@ impl Gateway {
     }
 
     /// The policy of a bucket. A node that lacks the bucket asks its peers before it returns `UnknownBucket`, or
-    /// `TimedOut` after `timeout_ms` (zero is the node's default).
+    /// `NotServing` after `timeout_ms` (zero is the node's default).
     pub async fn bucket(&self, name: &str, timeout_ms: u32) -> Result<Arc<Bucket>, RequestError> {
         let shards = &self.services.shards;
         if let Ok(bucket) = shards.ring.read().bucket(name) {
             return Ok(Arc::clone(bucket));
         }
         let wait = shards.time_limit(timeout_ms);
-        let ring = shards.unknown.buckets.ring_within(name, wait).await?;
-        ring.bucket(name).cloned()
+        let asked = tokio::time::timeout(wait, shards.unknown.buckets.ring_of(name)).await;
+        // Not `TimedOut`, which would leave a write in doubt that was never sent.
+        let silent = |_| RequestError::NotServing {
+            node: self.node(),
+            cause: format!(
+                "it does not know the bucket, and its peers have not replied within {} ms",
+                wait.as_millis()
+            ),
+        };
+        asked.map_err(silent)??.bucket(name).cloned()
     }
 
     /// Logs a client in by its password, or else by its certificate. A wrong password takes a second.

@@ -62,9 +62,9 @@ impl UnknownBuckets {
     /// Asks the peers for a request's bucket within the request's deadline, and returns the updated ring.
     async fn ask(&self, request: &ClientRequest<ReplyTo>) -> Result<Arc<Ring>, RequestError> {
         let wait = request.deadline.since(self.clock.now());
-        self.buckets
-            .ring_within(request.key_request.bucket(), wait)
-            .await
+        let asked = tokio::time::timeout(wait, self.buckets.ring_of(request.key_request.bucket()));
+        let asked = asked.await;
+        asked.unwrap_or_else(|_| Err(RequestError::no_reply_within(wait)))
     }
 }
 
