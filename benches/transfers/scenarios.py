@@ -15,7 +15,7 @@ from .results import Result, Results, note
 
 # The targets compare the other scenarios with joins, so the old build need not run them.
 ORDER = {"old": ("join", "loaded"), "new": ("backup", "join", "loaded", "rebuild")}
-SETTLE_SECONDS = 60
+SETTLE_SECONDS = 180
 
 
 class Series:
