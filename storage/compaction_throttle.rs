@@ -19,7 +19,6 @@ use rocksdb::compaction_filter_factory::{CompactionFilterContext, CompactionFilt
 use crate::disk_watch::DiskWatch;
 use crate::engine::Engine;
 use crate::stats;
-use crate::tuning::SLOWING_TABLES;
 
 /// A throttled compaction rests this many times as long as it works.
 const DELAY_FACTOR: u32 = 7;
@@ -31,9 +30,6 @@ const STEP_BYTES: usize = 128 * 1024;
 const REST_MAX: Duration = Duration::from_millis(500);
 
 const SAMPLE_EVERY: Duration = Duration::from_millis(500);
-
-/// RocksDB runs one compaction at a time, so a throttled one must finish well before level 0 stalls writes.
-const BACKLOG_TABLES: u64 = SLOWING_TABLES as u64 / 2;
 
 #[derive(Clone, Default)]
 pub(crate) struct CompactionThrottle(Arc<State>);
@@ -70,9 +66,9 @@ impl CompactionThrottle {
     }
 }
 
+/// RocksDB runs one compaction at a time, so a throttled compaction delays all others.
 fn is_urgent(stats: &StoreStats, pressure: DiskPressure) -> bool {
-    let has_backlog = stats.level_files[0] >= BACKLOG_TABLES && stats.pending_compaction_bytes > 0;
-    has_backlog || stats.is_stalled || pressure >= DiskPressure::Low
+    stats.has_backlog() || stats.is_stalled || pressure >= DiskPressure::Low
 }
 
 impl CompactionFilterFactory for CompactionThrottle {
@@ -132,6 +128,23 @@ mod tests {
     }
 
     #[test]
+    fn the_filter_rests_after_a_step_and_keeps_the_record() {
+        let (throttle, began) = (CompactionThrottle::default(), Instant::now());
+        throttle.set_reclaiming(true);
+        let mut step = Step {
+            throttle,
+            began: began - Duration::from_millis(10),
+            bytes: STEP_BYTES - 1,
+        };
+        assert!(matches!(
+            step.filter(0, b"k", b""),
+            CompactionDecision::Keep
+        ));
+        assert!(began.elapsed() >= Duration::from_millis(70));
+        assert_eq!(step.bytes, 0);
+    }
+
+    #[test]
     fn a_backlog_a_write_stall_or_a_low_disk_lifts_the_throttle() {
         let stats = |tables, pending_compaction_bytes, is_stalled| StoreStats {
             level_files: [tables, 0, 0, 0, 0, 0, 0],
@@ -139,9 +152,9 @@ mod tests {
             is_stalled,
             ..StoreStats::default()
         };
-        assert!(!is_urgent(&stats(15, 1, false), DiskPressure::Normal));
-        assert!(!is_urgent(&stats(16, 0, false), DiskPressure::Normal));
-        assert!(is_urgent(&stats(16, 1, false), DiskPressure::Normal));
+        assert!(!is_urgent(&stats(25, 1, false), DiskPressure::Normal));
+        assert!(!is_urgent(&stats(26, 0, false), DiskPressure::Normal));
+        assert!(is_urgent(&stats(26, 1, false), DiskPressure::Normal));
         assert!(is_urgent(&stats(0, 0, true), DiskPressure::Normal));
         assert!(is_urgent(&stats(0, 0, false), DiskPressure::Low));
     }

@@ -5,9 +5,11 @@
 
 use std::path::Path;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 use std::{fs, io, thread};
 
+use bytes::Bytes;
+use cartwheel::store::StoredKey;
 use rocksdb::properties::LIVE_SST_FILES_SIZE;
 
 use crate::dropped;
@@ -22,7 +24,8 @@ const ENTRIES_PER_REMOVAL: u64 = 8;
 /// Compact after this many samples (one hour), even if deletes continue.
 const COUNTS_MAX: u32 = 360;
 
-/// A marker file that exists from the start of a compaction until the compaction has succeeded.
+/// A marker file that exists from the start of a compaction until the compaction has succeeded. It is empty unless the
+/// compaction has failed, or follows an unfinished one: a single crash may have had another cause.
 const MARK: &str = "cartwheel.compacting";
 
 /// The backoff after a failed compaction. On a damaged table or a full disk the compaction fails the store, and the
@@ -31,15 +34,19 @@ const BACKOFF: Duration = Duration::from_secs(24 * 3600);
 
 /// Compacts the store after each wave of removals, until the sender of `closed` is dropped.
 pub(crate) fn run(engine: &Engine, partitions: u32, closed: &Receiver<()>) {
-    let mut slices = 0;
+    let (mut slices, mut logged) = (0, String::new());
     let (mut waves, mark) = (Waves::default(), engine.path().join(MARK));
     while closed.recv_timeout(COUNT_EVERY) == Err(RecvTimeoutError::Timeout) {
         let reclaimed = reclaim(engine, &mut waves, &mark)
             .and_then(|()| reclaim_dropped(engine, partitions, &mut slices, &mark));
-        if let Err(error) = reclaimed {
+        engine
+            .throttle
+            .set_reclaiming(slices > 0 && reclaimed.is_ok());
+        if let Err(error) = reclaimed
+            && std::mem::replace(&mut logged, error.to_string()) != logged
+        {
             tracing::warn!(%error, "could not reclaim the disk space of removed records");
         }
-        engine.throttle.set_reclaiming(slices > 0);
     }
 }
 
@@ -57,22 +64,20 @@ fn reclaim_dropped(
     seen: &mut usize,
     mark: &Path,
 ) -> io::Result<()> {
-    let slices = dropped::list(engine.path())?;
+    let mut slices = dropped::list(engine.path())?;
     if std::mem::replace(seen, slices.len()) != slices.len() || slices.is_empty() {
         return Ok(());
     }
     let slice_bytes =
         engine.property(LIVE_SST_FILES_SIZE).sum::<u64>() / u64::from(partitions.max(1));
     let ranges = dropped::ranges(slices.keys().copied(), slice_bytes);
-    let compact = || {
-        ranges
-            .iter()
-            .all(|(from, until)| engine.compact_records(from, until))
+    let compact = |(from, until): &(Bytes, Bytes)| {
+        let mut files = slices.extract_if(.., |slice, _| StoredKey::range_of(*slice).0 < *until);
+        // A compaction that a close has cancelled begins again after the next opening.
+        engine.compact_records(from, until)
+            && (engine.is_closing() || files.all(|(_, file)| fs::remove_file(file).is_ok()))
     };
-    // A compaction that a close has cancelled begins again after the next opening.
-    let forget =
-        || engine.is_closing() || slices.values().all(|file| fs::remove_file(file).is_ok());
-    attempt(mark, || flushing(engine, compact) && forget())
+    attempt(mark, || flushing(engine, || ranges.iter().all(compact)))
 }
 
 /// Runs a throttled compaction. It waits for a flush, which RocksDB may drop if another flush begins at the same
@@ -94,21 +99,29 @@ fn flushing(engine: &Engine, compact: impl FnOnce() -> bool) -> bool {
 
 /// Runs `compact` unless a recent compaction failed. `compact` returns whether it succeeded.
 fn attempt(mark: &Path, compact: impl FnOnce() -> bool) -> io::Result<()> {
-    let began = fs::metadata(mark).and_then(|mark| mark.modified());
-    if began.is_ok_and(|began| began.elapsed().is_ok_and(|age| age < BACKOFF)) {
-        tracing::debug!(mark = %mark.display(), "compaction postponed: the last one failed");
-        return Ok(());
+    let postponed = || {
+        io::Error::other(format!(
+            "a compaction has failed: the next one waits a day, or until {} is removed",
+            mark.display()
+        ))
+    };
+    let back_off = || {
+        fs::write(
+            mark,
+            "Remove this file to allow the next compaction within a day.\n",
+        )
+    };
+    let is_recent = |began: SystemTime| began.elapsed().is_ok_and(|age| age < BACKOFF);
+    match fs::metadata(mark) {
+        Ok(last) if last.len() > 0 && last.modified().is_ok_and(is_recent) => {
+            return Err(postponed());
+        }
+        Ok(_) => back_off()?,
+        Err(_) => fs::write(mark, "")?,
     }
-    fs::write(
-        mark,
-        "Remove this file to allow the next compaction within a day.\n",
-    )?;
     match compact() {
         true => fs::remove_file(mark),
-        false => Err(io::Error::other(format!(
-            "the compaction has failed: the next one waits a day, or until {} is removed",
-            mark.display()
-        ))),
+        false => back_off().and(Err(postponed())),
     }
 }
 
@@ -178,6 +191,14 @@ mod tests {
         let mark = directory.path().join(MARK);
         attempt(&mark, || true).unwrap();
         attempt(&mark, || false).unwrap_err();
-        attempt(&mark, || panic!("it would fail the store again")).unwrap();
+        attempt(&mark, || panic!("it would fail the store again")).unwrap_err();
+    }
+
+    #[test]
+    fn one_crash_during_a_compaction_postpones_nothing_but_two_do() {
+        let directory = tempfile::tempdir().unwrap();
+        let mark = directory.path().join(MARK);
+        let crashes = || std::panic::catch_unwind(|| attempt(&mark, || panic!("crash"))).is_err();
+        assert_eq!([crashes(), crashes(), crashes()], [true, true, false]);
     }
 }

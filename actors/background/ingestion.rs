@@ -6,24 +6,22 @@ use std::time::Duration;
 use cartwheel::limits::RANGE_BYTES_MAX;
 use cartwheel::message::client::RequestError;
 use cartwheel::replica::BulkStep;
-use cartwheel::store::{Family, Range, SliceId, StoreStats, Table, successor};
+use cartwheel::store::{Family, Range, SliceId, Table, successor};
 use cartwheel::transfer::NewTable;
 use tokio::sync::oneshot;
 
 use super::context::NodeContext;
 use super::holds::Hold;
 
-/// Ingestions wait for a due compaction while the store has this many tables in level 0: they ignore the write stalls
-/// of RocksDB, and clients should not compete with a stream and its compaction at once.
-const LEVEL_0_TABLES_MAX: u64 = 26;
 const COMPACTION_POLL: Duration = Duration::from_millis(20);
 
 impl NodeContext {
+    /// Ingestions ignore the write stalls of RocksDB, and clients should not compete with a stream and its compaction.
     pub(super) async fn wait_for_compactions(&self) {
         while self
             .store
             .upgrade()
-            .is_some_and(|store| is_behind(&store.stats()))
+            .is_some_and(|store| store.stats().has_backlog())
         {
             tokio::time::sleep(COMPACTION_POLL).await;
         }
@@ -90,9 +88,4 @@ impl NodeContext {
             .await
             .map_err(|_| RequestError::Restarted { node: self.node })
     }
-}
-
-/// The count is of all families, each of which may rest below its own compaction trigger.
-fn is_behind(stats: &StoreStats) -> bool {
-    stats.level_files[0] >= LEVEL_0_TABLES_MAX && stats.pending_compaction_bytes > 0
 }
