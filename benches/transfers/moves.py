@@ -166,6 +166,7 @@ def drop(cluster: Cluster, stored_before: int, handed_over: float) -> Drop:
         return (
             stored_before - founders_bytes(cluster) >= handed_over / 2
             and all(job["state"] == "Idle" for job in cluster.jobs("Cleanup").values())
+            and not cluster.owes_compaction()
             and cluster.is_idle()
         )
 
