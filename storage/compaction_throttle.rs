@@ -7,18 +7,12 @@ use std::ffi::CStr;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use cartwheel::store::{CommitStats, DiskPressure, StoreStats};
 use rocksdb::CompactionDecision;
 use rocksdb::compaction_filter::CompactionFilter;
 use rocksdb::compaction_filter_factory::{CompactionFilterContext, CompactionFilterFactory};
-
-use crate::disk_watch::DiskWatch;
-use crate::engine::Engine;
-use crate::stats;
 
 /// A throttled compaction rests this many times as long as it works.
 const DELAY_FACTOR: u32 = 7;
@@ -28,8 +22,6 @@ const STEP_BYTES: usize = 128 * 1024;
 
 /// Closing the store waits for the rest to end.
 const REST_MAX: Duration = Duration::from_millis(500);
-
-const SAMPLE_EVERY: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Default)]
 pub(crate) struct CompactionThrottle(Arc<State>);
@@ -46,29 +38,21 @@ impl CompactionThrottle {
         self.0.is_reclaiming.store(is_reclaiming, Relaxed);
     }
 
-    /// Lifts the throttle whenever compactions are urgent, until the sender of `closed` is dropped.
-    pub(crate) fn watch(&self, engine: &Engine, disk: &DiskWatch, closed: &Receiver<()>) {
-        while closed.recv_timeout(SAMPLE_EVERY) == Err(RecvTimeoutError::Timeout) {
-            let is_urgent = self.0.is_reclaiming.load(Relaxed)
-                && is_urgent(
-                    &stats::of(engine, CommitStats::default()),
-                    disk.usage().pressure(),
-                );
-            self.0.is_urgent.store(is_urgent, Relaxed);
-        }
+    pub(crate) fn is_reclaiming(&self) -> bool {
+        self.0.is_reclaiming.load(Relaxed)
+    }
+
+    /// Urgent compactions are not throttled.
+    pub(crate) fn set_urgent(&self, is_urgent: bool) {
+        self.0.is_urgent.store(is_urgent, Relaxed);
     }
 
     fn rest_after(&self, work: Duration) -> Duration {
-        match self.0.is_reclaiming.load(Relaxed) && !self.0.is_urgent.load(Relaxed) {
+        match self.is_reclaiming() && !self.0.is_urgent.load(Relaxed) {
             true => work.saturating_mul(DELAY_FACTOR).min(REST_MAX),
             false => Duration::ZERO,
         }
     }
-}
-
-/// RocksDB runs one compaction at a time, so a throttled compaction delays all others.
-fn is_urgent(stats: &StoreStats, pressure: DiskPressure) -> bool {
-    stats.has_backlog() || stats.is_stalled || pressure >= DiskPressure::Low
 }
 
 impl CompactionFilterFactory for CompactionThrottle {
@@ -123,7 +107,7 @@ mod tests {
         throttle.set_reclaiming(true);
         assert_eq!(throttle.rest_after(work), Duration::from_millis(14));
         assert_eq!(throttle.rest_after(Duration::MAX), REST_MAX);
-        throttle.0.is_urgent.store(true, Relaxed);
+        throttle.set_urgent(true);
         assert_eq!(throttle.rest_after(work), Duration::ZERO);
     }
 
@@ -142,20 +126,5 @@ mod tests {
         ));
         assert!(began.elapsed() >= Duration::from_millis(70));
         assert_eq!(step.bytes, 0);
-    }
-
-    #[test]
-    fn a_backlog_a_write_stall_or_a_low_disk_lifts_the_throttle() {
-        let stats = |tables, pending_compaction_bytes, is_stalled| StoreStats {
-            level_files: [tables, 0, 0, 0, 0, 0, 0],
-            pending_compaction_bytes,
-            is_stalled,
-            ..StoreStats::default()
-        };
-        assert!(!is_urgent(&stats(25, 1, false), DiskPressure::Normal));
-        assert!(!is_urgent(&stats(26, 0, false), DiskPressure::Normal));
-        assert!(is_urgent(&stats(26, 1, false), DiskPressure::Normal));
-        assert!(is_urgent(&stats(0, 0, true), DiskPressure::Normal));
-        assert!(is_urgent(&stats(0, 0, false), DiskPressure::Low));
     }
 }

@@ -13,6 +13,7 @@
 mod commit;
 mod commit_number;
 mod compaction_throttle;
+mod compaction_urgency;
 mod creation;
 mod directory;
 mod disk_watch;

@@ -23,7 +23,7 @@ use crate::library::Library;
 use crate::readers::{LOADS_TOGETHER, Load, READ_QUEUE_MAX, READERS, Reader, Request, Wanted};
 use crate::staging::{self, STAGED_BYTES_MIN, STAGING_QUEUE_MAX};
 use crate::tuning::Resources;
-use crate::{OpenError, creation, directory, format, ingestion, loss, reclaim};
+use crate::{OpenError, compaction_urgency, creation, directory, format, ingestion, loss, reclaim};
 
 /// The cause of failure after a thread has panicked.
 const THREAD_ENDED: &str = "a thread of the store has ended";
@@ -181,7 +181,9 @@ impl RocksStore {
         let watching = spawn("disk-watch", move || watch.run(&ended))?;
         let ((throttles, ended), own, watch) =
             (sync_channel(0), Arc::clone(&engine), Arc::clone(&disk));
-        let throttling = spawn("throttle", move || own.throttle.watch(&own, &watch, &ended))?;
+        let throttling = spawn("throttle", move || {
+            compaction_urgency::watch(&own, &watch, &ended)
+        })?;
         Ok(Self {
             background: Mutex::new(vec![
                 (open, reclaiming),

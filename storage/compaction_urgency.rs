@@ -1,0 +1,52 @@
+//! Lifts the compaction throttle while writes or a low disk wait for compactions (decision 83).
+
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::time::Duration;
+
+use cartwheel::store::{CommitStats, DiskPressure, StoreStats};
+
+use crate::disk_watch::DiskWatch;
+use crate::engine::Engine;
+use crate::stats;
+
+const SAMPLE_EVERY: Duration = Duration::from_millis(500);
+
+/// Samples the store until the sender of `closed` is dropped.
+pub(crate) fn watch(engine: &Engine, disk: &DiskWatch, closed: &Receiver<()>) {
+    let sample = || {
+        is_urgent(
+            &stats::of(engine, CommitStats::default()),
+            disk.usage().pressure(),
+        )
+    };
+    while closed.recv_timeout(SAMPLE_EVERY) == Err(RecvTimeoutError::Timeout) {
+        engine
+            .throttle
+            .set_urgent(engine.throttle.is_reclaiming() && sample());
+    }
+}
+
+/// RocksDB runs one compaction at a time, so a throttled compaction delays all others.
+fn is_urgent(stats: &StoreStats, pressure: DiskPressure) -> bool {
+    stats.has_backlog() || stats.is_stalled || pressure >= DiskPressure::Low
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_backlog_a_write_stall_or_a_low_disk_lifts_the_throttle() {
+        let stats = |tables, pending_compaction_bytes, is_stalled| StoreStats {
+            level_files: [tables, 0, 0, 0, 0, 0, 0],
+            pending_compaction_bytes,
+            is_stalled,
+            ..StoreStats::default()
+        };
+        assert!(!is_urgent(&stats(25, 1, false), DiskPressure::Normal));
+        assert!(!is_urgent(&stats(26, 0, false), DiskPressure::Normal));
+        assert!(is_urgent(&stats(26, 1, false), DiskPressure::Normal));
+        assert!(is_urgent(&stats(0, 0, true), DiskPressure::Normal));
+        assert!(is_urgent(&stats(0, 0, false), DiskPressure::Low));
+    }
+}
