@@ -64,7 +64,7 @@ impl Gateway {
         let silent = |_| RequestError::NotServing {
             node: self.node(),
             cause: format!(
-                "it does not know the bucket, and its peers have not replied within {} ms",
+                "it knows no bucket {name:?}, and could not check with its peers within {} ms; check the name, or retry with a longer timeout",
                 wait.as_millis()
             ),
         };

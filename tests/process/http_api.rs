@@ -202,5 +202,9 @@ async fn a_write_to_an_unknown_bucket_waits_for_the_peers_only_until_its_timeout
     let put = "PUT /v1/buckets/none/keys/a?timeout_ms=50";
     let reply = send(&TcpConnect, &address, put, &[], b"").await;
     assert_eq!(reply.problem(), "503 NotServing");
-    assert!(reply.json()["detail"].to_string().contains("not replied"));
+    assert!(
+        reply.json()["detail"]
+            .to_string()
+            .contains("could not check")
+    );
 }
