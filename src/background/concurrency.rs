@@ -41,16 +41,13 @@ impl ClientLoad {
 
 /// The last counts of answered and slow client requests that a peer has reported.
 #[derive(Debug, Default)]
-pub struct RemoteLoad(Option<(u64, u64)>);
+pub struct RemoteLoad(Option<ClientLoad>);
 
 impl RemoteLoad {
     /// Stores the peer's totals of answered and slow client requests. Returns their increase since the last call.
     pub fn observe(&mut self, (answered, slow): (u64, u64)) -> ClientLoad {
-        let before = self.0.replace((answered, slow)).unwrap_or((answered, slow));
-        ClientLoad {
-            answered: answered.saturating_sub(before.0),
-            slow: slow.saturating_sub(before.1),
-        }
+        let totals = ClientLoad { answered, slow };
+        totals.since(self.0.replace(totals).unwrap_or(totals))
     }
 }
 
