@@ -157,15 +157,14 @@ fn table_format() -> BlockBasedOptions {
     table
 }
 
-/// The options of a table file to ingest: those of the last level, where the file belongs.
+/// The options of a table file to ingest: those of the last level, where the file belongs. The bindings can't make
+/// the writer sync in small pieces (`findings/rocksdb-table-writer-ignores-bytes-per-sync.sh`).
 pub(crate) fn table_file() -> Options {
     let mut table = table_format();
     table.disable_cache();
     let mut options = Options::default();
     options.set_block_based_table_factory(&table);
     options.set_compression_type(DBCompressionType::Lz4);
-    options.set_bytes_per_sync(BYTES_PER_SYNC);
-    options.set_writable_file_max_buffer_size(BYTES_PER_SYNC);
     options
 }
 
