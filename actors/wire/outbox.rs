@@ -8,7 +8,8 @@ use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use bytes::{Bytes, BytesMut};
+use bytes::buf::Chain;
+use bytes::{Buf, Bytes, BytesMut};
 use cartwheel::limits::{CHUNK_LEN, CHUNK_STREAMS_MAX, MESSAGE_LEN_MAX, SESSION_ANSWER_BYTES_MAX};
 use cartwheel::message::Kind;
 use cartwheel::message::frame::{Flags, Frame, HEADER_LEN};
@@ -50,7 +51,8 @@ struct Cut {
     stream: u64,
     /// The length of the whole frame.
     len: usize,
-    rest: Bytes,
+    /// The unsent bytes of header and body.
+    rest: Chain<Bytes, Bytes>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -88,11 +90,10 @@ impl Outbox {
             return Err(Closed);
         }
         if self.joined_max.is_some() && frame.body.len() > CHUNK_LEN {
-            let mut whole = BytesMut::with_capacity(HEADER_LEN + frame.body.len());
-            frame.encode(&mut whole);
+            let header = Bytes::copy_from_slice(&frame.header());
             queue.cuts += 1;
-            let (stream, rest) = (queue.cuts, whole.freeze());
-            let len = rest.len();
+            let (stream, rest) = (queue.cuts, header.chain(frame.body.clone()));
+            let len = rest.remaining();
             self.unwritten.fetch_add(len, Ordering::Relaxed);
             queue.cut.push_back(Cut { stream, len, rest });
         } else {
@@ -126,10 +127,10 @@ impl Outbox {
             let Some(mut cut) = queue.cut.pop_front() else {
                 break;
             };
-            let piece = cut.rest.split_to(cut.rest.len().min(CHUNK_LEN));
+            let piece = cut.rest.copy_to_bytes(cut.rest.remaining().min(CHUNK_LEN));
             self.unwritten.fetch_add(HEADER_LEN, Ordering::Relaxed);
-            chunk(cut.stream, piece, cut.rest.is_empty()).encode(&mut queue.frames);
-            if !cut.rest.is_empty() {
+            chunk(cut.stream, piece, !cut.rest.has_remaining()).encode(&mut queue.frames);
+            if cut.rest.has_remaining() {
                 // Requeue this frame ahead of the frames whose sending has not begun, so that no more frames are
                 // interleaved than the receiver can reassemble.
                 queue.cut.push_front(cut);
