@@ -120,6 +120,13 @@ impl Growing {
         let moved = moved + drained.beyond(&after) + stable.beyond(&after);
         let least = self.least_bytes(&ring).await?;
         let seconds = begun.seconds + copied.seconds + drained.seconds;
+        for (name, span) in [
+            ("start", &begun),
+            ("transfer", &copied),
+            ("cleanup", &drained),
+        ] {
+            println!("  {name}: {}; {:.1} s", span.figures, span.seconds);
+        }
         let during = begun.figures.join(copied.figures)?.join(drained.figures)?;
         println!("  during the change: {during}; {seconds:.0} s");
         let cost = Cost {
