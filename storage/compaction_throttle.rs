@@ -14,6 +14,8 @@ use rocksdb::CompactionDecision;
 use rocksdb::compaction_filter::CompactionFilter;
 use rocksdb::compaction_filter_factory::{CompactionFilterContext, CompactionFilterFactory};
 
+use crate::cpu_yield::CpuYield;
+
 /// A throttled compaction rests this many times as long as it works.
 const DELAY_FACTOR: u32 = 7;
 
@@ -29,6 +31,7 @@ pub(crate) struct CompactionThrottle(Arc<State>);
 #[derive(Default)]
 struct State {
     is_reclaiming: AtomicBool,
+    is_ingesting: AtomicBool,
     is_urgent: AtomicBool,
 }
 
@@ -42,13 +45,26 @@ impl CompactionThrottle {
         self.0.is_reclaiming.load(Relaxed)
     }
 
+    /// The compactions of ingested tables yield the CPU, but never rest: the transfer waits for them.
+    pub(crate) fn set_ingesting(&self, is_ingesting: bool) {
+        self.0.is_ingesting.store(is_ingesting, Relaxed);
+    }
+
     /// Urgent compactions are not throttled.
     pub(crate) fn set_urgent(&self, is_urgent: bool) {
         self.0.is_urgent.store(is_urgent, Relaxed);
     }
 
+    fn rests(&self) -> bool {
+        self.is_reclaiming() && !self.0.is_urgent.load(Relaxed)
+    }
+
+    fn yields(&self) -> bool {
+        self.0.is_ingesting.load(Relaxed)
+    }
+
     fn rest_after(&self, work: Duration) -> Duration {
-        match self.is_reclaiming() && !self.0.is_urgent.load(Relaxed) {
+        match self.rests() {
             true => work.saturating_mul(DELAY_FACTOR).min(REST_MAX),
             false => Duration::ZERO,
         }
@@ -63,6 +79,7 @@ impl CompactionFilterFactory for CompactionThrottle {
             throttle: self.clone(),
             began: Instant::now(),
             bytes: 0,
+            cpu_yield: CpuYield::begin(),
         }
     }
 
@@ -76,10 +93,14 @@ pub(crate) struct Step {
     throttle: CompactionThrottle,
     began: Instant,
     bytes: usize,
+    cpu_yield: CpuYield,
 }
 
 impl CompactionFilter for Step {
     fn filter(&mut self, _level: u32, key: &[u8], value: &[u8]) -> CompactionDecision {
+        if self.throttle.yields() {
+            self.cpu_yield.after(key, value);
+        }
         self.bytes += key.len() + value.len();
         if self.bytes >= STEP_BYTES {
             let rest = self.throttle.rest_after(self.began.elapsed());
@@ -119,6 +140,7 @@ mod tests {
             throttle,
             began: began - Duration::from_millis(10),
             bytes: STEP_BYTES - 1,
+            cpu_yield: CpuYield::begin(),
         };
         assert!(matches!(
             step.filter(0, b"k", b""),

@@ -17,6 +17,7 @@ use rocksdb::{
 };
 
 use crate::compaction_throttle::CompactionThrottle;
+use crate::cpu_yield::CpuYield;
 use crate::directory::Lock;
 use crate::ingestion::StagedFile;
 use crate::journal::Journal;
@@ -151,7 +152,13 @@ impl Engine {
                 Direction::Reverse,
             )?);
         }
-        range.read(self.entries(range.family, &range.from, &range.until)?)
+        let entries = self.entries(range.family, &range.from, &range.until)?;
+        let mut cpu_yield = range.is_bulk().then(CpuYield::begin);
+        range.read(entries.inspect(|entry| {
+            if let (Some(cpu_yield), Ok((key, value))) = (&mut cpu_yield, entry) {
+                cpu_yield.after(key, value);
+            }
+        }))
     }
 
     pub(crate) fn scan(

@@ -9,8 +9,10 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use cartwheel::store::{Bulk, Table};
-use rocksdb::{ColumnFamily, DB, IngestExternalFileOptions, SstFileWriter};
+use rocksdb::{ColumnFamily, DB, DBCompressionType, IngestExternalFileOptions, SstFileWriter};
 
+use crate::cpu_yield::CpuYield;
+use crate::table_compression::TableCompression;
 use crate::tuning;
 
 /// The names of staged files and markers begin with these, and go on with `PARTITION-NUMBER`.
@@ -26,11 +28,14 @@ pub(crate) struct StagedFile {
 
 impl StagedFile {
     /// Writes and syncs the file of a table. `number` must be new: a file of the same name may be linked to a live table.
-    pub(crate) fn write(directory: &Path, table: &Table, number: u64) -> io::Result<Self> {
-        let partition = table
-            .records
-            .first()
-            .map_or(0, |(key, _)| key.slice().partition.0);
+    pub(crate) fn write(
+        directory: &Path,
+        table: &Table,
+        number: u64,
+        compression: &mut TableCompression,
+    ) -> io::Result<Self> {
+        let slice = table.records.first().map(|(key, _)| key.slice());
+        let (partition, n) = slice.map_or((0, 0), |slice| (slice.partition.0, slice.n));
         let [path, marker] =
             [STAGED, MARKER].map(|prefix| directory.join(format!("{prefix}{partition}-{number}")));
         let staged = Self {
@@ -39,19 +44,23 @@ impl StagedFile {
             lacks_leaves: AtomicBool::new(false),
         };
         File::create(&staged.marker)?;
-        staged.fill(table).map_err(io::Error::other)?;
+        staged
+            .fill(table, compression.of(n))
+            .map_err(io::Error::other)?;
+        compression.observe(n, table.bytes() as u64, fs::metadata(&staged.path)?.len());
         File::open(directory)?.sync_all()?;
         Ok(staged)
     }
 
-    fn fill(&self, table: &Table) -> Result<(), rocksdb::Error> {
-        let options = tuning::table_file();
+    fn fill(&self, table: &Table, compression: DBCompressionType) -> Result<(), rocksdb::Error> {
+        let options = tuning::table_file(compression);
         let mut writer = SstFileWriter::create(&options);
         writer.open(&self.path)?;
-        table
-            .records
-            .iter()
-            .try_for_each(|(key, record)| writer.put(key.as_bytes(), record))?;
+        let mut cpu_yield = CpuYield::begin();
+        for (key, record) in &table.records {
+            writer.put(key.as_bytes(), record)?;
+            cpu_yield.after(key.as_bytes(), record);
+        }
         writer.finish()
     }
 

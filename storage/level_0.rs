@@ -59,6 +59,7 @@ impl Limits {
     }
 
     fn change_to(self, limits: Self, engine: &Engine) -> Self {
+        engine.throttle.set_ingesting(limits != Self::Normal);
         if limits != self
             && let Ok(handle) = engine.handle(Family::Objects, StoreOperation::Write)
         {

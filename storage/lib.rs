@@ -14,6 +14,7 @@ mod commit;
 mod commit_number;
 mod compaction_throttle;
 mod compaction_urgency;
+mod cpu_yield;
 mod creation;
 mod directory;
 mod disk_watch;
@@ -38,6 +39,7 @@ mod rocks_store;
 mod staging;
 mod stats;
 mod synced_mark;
+mod table_compression;
 mod tuning;
 
 pub use directory::{holds_store, is_open};

@@ -9,6 +9,7 @@ use cartwheel::store::{Table, successor};
 use crate::engine::Engine;
 use crate::ingestion::StagedFile;
 use crate::level_0::{Limits, QUIET};
+use crate::table_compression::TableCompression;
 
 /// Smaller tables go through the log: an ingestion costs four syncs, and leaves a file.
 pub(crate) const STAGED_BYTES_MIN: usize = 256 * 1024;
@@ -24,6 +25,7 @@ const FLUSH_POLLS_MAX: usize = 250;
 pub(crate) type Request = Option<(Table, Box<dyn FnOnce(Table) + Send>)>;
 
 pub(crate) fn run(engine: &Engine, mut limits: Limits, requests: &Receiver<Request>) {
+    let mut compression = TableCompression::default();
     for number in 0.. {
         match requests.recv_timeout(QUIET) {
             Ok(Some((mut table, staged))) => {
@@ -32,7 +34,7 @@ pub(crate) fn run(engine: &Engine, mut limits: Limits, requests: &Receiver<Reque
                     // A failed flush fails the store, which the next write reports.
                     let _ = engine.flush_soon();
                 }
-                stage(engine, &mut table, number);
+                stage(engine, &mut table, number, &mut compression);
                 staged(table);
             }
             Err(RecvTimeoutError::Timeout) => limits = limits.lower(engine),
@@ -41,8 +43,8 @@ pub(crate) fn run(engine: &Engine, mut limits: Limits, requests: &Receiver<Reque
     }
 }
 
-fn stage(engine: &Engine, table: &mut Table, number: u64) {
-    match StagedFile::write(engine.path(), table, number) {
+fn stage(engine: &Engine, table: &mut Table, number: u64, compression: &mut TableCompression) {
+    match StagedFile::write(engine.path(), table, number, compression) {
         Ok(file) => table.file = Some(Box::new(file)),
         Err(error) => {
             tracing::warn!(%error, "could not write a table file: its records go through the log")

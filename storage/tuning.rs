@@ -159,12 +159,12 @@ fn table_format() -> BlockBasedOptions {
 
 /// The options of a table file to ingest: those of the last level, where the file belongs. The bindings can't make
 /// the writer sync in small pieces (`findings/rocksdb-table-writer-ignores-bytes-per-sync.sh`).
-pub(crate) fn table_file() -> Options {
+pub(crate) fn table_file(compression: DBCompressionType) -> Options {
     let mut table = table_format();
     table.disable_cache();
     let mut options = Options::default();
     options.set_block_based_table_factory(&table);
-    options.set_compression_type(DBCompressionType::Lz4);
+    options.set_compression_type(compression);
     options
 }
 

@@ -30,6 +30,11 @@ pub struct RangeRead {
 }
 
 impl Range {
+    /// Whether this is a background job's read of records, which only bytes limit. A store may give it a low priority.
+    pub fn is_bulk(&self) -> bool {
+        self.family == Family::Objects && self.entries_max == usize::MAX
+    }
+
     /// Collects entries up to the range's limits. All store implementations use this function.
     pub fn read<E>(
         &self,

@@ -1,0 +1,84 @@
+//! Cooperative scheduling for threads that copy records in bulk (decision 84).
+//!
+//! Linux lets a busy thread finish its time slice, often 4 ms, while a woken thread waits for the core. A request wakes
+//! several threads in turn, so these waits add up.
+
+use std::thread;
+use std::time::{Duration, Instant};
+
+/// The work between two yields, in bytes of records: about a tenth of a millisecond.
+const STEP_BYTES: usize = 32 * 1024;
+
+/// Handling a record costs about as much as copying this many bytes.
+const RECORD_COST: usize = 256;
+
+/// A task waits in yields at most this many times as long as it works. On saturated cores each yield costs whole time
+/// slices, which would starve a transfer, and the commands that wait for its hold.
+const WAIT_FACTOR_MAX: u32 = 3;
+
+/// The yields of one task: a range read, a table file or a compaction.
+pub(crate) struct CpuYield {
+    began: Instant,
+    waited: Duration,
+    /// The work in the current step.
+    bytes: usize,
+}
+
+impl CpuYield {
+    pub(crate) fn begin() -> Self {
+        Self {
+            began: Instant::now(),
+            waited: Duration::ZERO,
+            bytes: 0,
+        }
+    }
+
+    /// Counts a record, and offers the core to other threads after each step. On an idle core a yield returns at once.
+    pub(crate) fn after(&mut self, key: &[u8], value: &[u8]) {
+        self.bytes += RECORD_COST + key.len() + value.len();
+        if self.bytes >= STEP_BYTES {
+            let now = Instant::now();
+            self.end_step(now, || {
+                thread::yield_now();
+                now.elapsed()
+            });
+        }
+    }
+
+    fn end_step(&mut self, now: Instant, timed_yield: impl FnOnce() -> Duration) {
+        self.bytes = 0;
+        let worked = (now - self.began).saturating_sub(self.waited);
+        if self.waited <= worked * WAIT_FACTOR_MAX {
+            self.waited += timed_yield();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The yields and the milliseconds of a task with 100 ms of work in a thousand steps.
+    fn task(each_yield: Duration) -> (u32, u128) {
+        let mut task = CpuYield::begin();
+        let (mut now, mut yields) = (task.began, 0);
+        for _ in 0..1000 {
+            now += Duration::from_micros(100);
+            task.end_step(now, || {
+                (now, yields) = (now + each_yield, yields + 1);
+                each_yield
+            });
+        }
+        (yields, (now - task.began).as_millis())
+    }
+
+    #[test]
+    fn a_task_yields_after_every_step_beside_short_requests() {
+        assert_eq!(task(Duration::from_micros(200)), (1000, 300));
+    }
+
+    #[test]
+    fn a_task_keeps_a_quarter_of_its_speed_on_saturated_cores() {
+        assert_eq!(task(Duration::from_millis(8)), (38, 404));
+    }
+}

@@ -1,0 +1,35 @@
+//! Skips the compression of staged tables while it saves nothing, as for encrypted or compressed values (decision 84).
+//!
+//! Keys are spread by their hash, so all slices with the same replication factor hold the same mix of values.
+
+use std::collections::BTreeMap;
+
+use rocksdb::DBCompressionType;
+
+/// The tables that are written uncompressed after an incompressible table, before the next attempt.
+const SKIPPED_TABLES: u8 = 15;
+
+#[derive(Default)]
+pub(crate) struct TableCompression {
+    /// The tables still to skip, by replication factor.
+    skips: BTreeMap<u8, u8>,
+}
+
+impl TableCompression {
+    /// The compression of the next table of a slice with the replication factor `n`.
+    pub(crate) fn of(&self, n: u8) -> DBCompressionType {
+        match self.skips.get(&n) {
+            Some(1..) => DBCompressionType::None,
+            _ => DBCompressionType::Lz4,
+        }
+    }
+
+    /// Notes the sizes of a table that was written with the compression from [`Self::of`].
+    pub(crate) fn observe(&mut self, n: u8, record_bytes: u64, file_bytes: u64) {
+        let skips = self.skips.entry(n).or_default();
+        *skips = match *skips {
+            0 if file_bytes >= record_bytes => SKIPPED_TABLES,
+            left => left.saturating_sub(1),
+        };
+    }
+}
