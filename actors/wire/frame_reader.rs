@@ -26,10 +26,6 @@ const FRAMES_AT_ONCE_MAX: usize = SESSION_REQUESTS_MAX as usize;
 /// hold two hundred requests per kilobyte.
 const BYTES_AT_ONCE_MAX: usize = 4 * READ_LEN;
 
-/// The first chunk of a frame reserves room for at most this many chunks: enough for the page of a transfer, which a
-/// growing buffer would copy twice more.
-const RESERVED_CHUNKS_MAX: usize = 20;
-
 #[derive(Debug)]
 pub struct FrameReader<R> {
     source: R,
@@ -257,12 +253,9 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
 }
 
 impl Chunks {
-    /// Adds a chunk. Memory stays within a multiple of the received bytes, whatever length a frame announces.
+    /// Adds a chunk. Memory grows by received bytes, never by an announced length.
     fn join(&mut self, chunk: &Frame) -> Result<Option<Frame>, ReadError> {
-        let joined = self.streams.entry(chunk.call).or_insert_with(|| {
-            let announced = Frame::begun(&chunk.body).map_or(0, |begun| begun.len);
-            BytesMut::with_capacity(announced.min(chunk.body.len() * RESERVED_CHUNKS_MAX))
-        });
+        let joined = self.streams.entry(chunk.call).or_default();
         joined.extend_from_slice(&chunk.body);
         self.bytes += chunk.body.len();
         let (streams, bytes, bytes_max) = (self.streams.len(), self.bytes, self.bytes_max);

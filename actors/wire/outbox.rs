@@ -8,8 +8,7 @@ use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use bytes::buf::Chain;
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
 use cartwheel::limits::{CHUNK_LEN, CHUNK_STREAMS_MAX, MESSAGE_LEN_MAX, SESSION_ANSWER_BYTES_MAX};
 use cartwheel::message::Kind;
 use cartwheel::message::frame::{Flags, Frame, HEADER_LEN};
@@ -51,8 +50,7 @@ struct Cut {
     stream: u64,
     /// The length of the whole frame.
     len: usize,
-    /// The unsent bytes of header and body.
-    rest: Chain<Bytes, Bytes>,
+    rest: Bytes,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -90,10 +88,11 @@ impl Outbox {
             return Err(Closed);
         }
         if self.joined_max.is_some() && frame.body.len() > CHUNK_LEN {
-            let header = Bytes::copy_from_slice(&frame.header());
+            let mut whole = BytesMut::with_capacity(HEADER_LEN + frame.body.len());
+            frame.encode(&mut whole);
             queue.cuts += 1;
-            let (stream, rest) = (queue.cuts, header.chain(frame.body.clone()));
-            let len = rest.remaining();
+            let (stream, rest) = (queue.cuts, whole.freeze());
+            let len = rest.len();
             self.unwritten.fetch_add(len, Ordering::Relaxed);
             queue.cut.push_back(Cut { stream, len, rest });
         } else {
@@ -127,10 +126,10 @@ impl Outbox {
             let Some(mut cut) = queue.cut.pop_front() else {
                 break;
             };
-            let piece = cut.rest.copy_to_bytes(cut.rest.remaining().min(CHUNK_LEN));
+            let piece = cut.rest.split_to(cut.rest.len().min(CHUNK_LEN));
             self.unwritten.fetch_add(HEADER_LEN, Ordering::Relaxed);
-            chunk(cut.stream, piece, !cut.rest.has_remaining()).encode(&mut queue.frames);
-            if cut.rest.has_remaining() {
+            chunk(cut.stream, piece, cut.rest.is_empty()).encode(&mut queue.frames);
+            if !cut.rest.is_empty() {
                 // Requeue this frame ahead of the frames whose sending has not begun, so that no more frames are
                 // interleaved than the receiver can reassemble.
                 queue.cut.push_front(cut);

@@ -1,7 +1,5 @@
 //! Encoding of message bodies: compact MessagePack arrays, decoded without copying.
 
-use std::io;
-
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -16,31 +14,9 @@ const FIRST_CAPACITY: usize = 384;
 /// Messages are plain data, which MessagePack can always express. If encoding ever failed, the receiver
 /// would refuse the empty body with a typed error.
 pub fn encode<T: Serialize>(message: &T) -> Bytes {
-    let mut body = Body(Vec::with_capacity(FIRST_CAPACITY));
+    let mut body = Vec::with_capacity(FIRST_CAPACITY);
     let written = rmp_serde::encode::write(&mut body, message);
-    written.map_or_else(|_| Bytes::new(), |()| body.0.into())
-}
-
-/// A buffer that grows with room to spare. A `Vec` would fit a large value exactly, and copy it for the next field.
-struct Body(Vec<u8>);
-
-impl io::Write for Body {
-    #[inline]
-    fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
-        if bytes.len() > self.0.capacity() - self.0.len() {
-            self.0.reserve(bytes.len() + FIRST_CAPACITY);
-        }
-        self.0.extend_from_slice(bytes);
-        Ok(())
-    }
-
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.write_all(bytes).map(|()| bytes.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
+    written.map_or_else(|_| Bytes::new(), |()| body.into())
 }
 
 /// Encodes a request or a reply. Field names are included if the message kind uses named fields.

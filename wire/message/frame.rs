@@ -194,23 +194,15 @@ impl Frame {
 
     /// Appends the frame to a buffer.
     pub fn encode(&self, buffer: &mut BytesMut) {
-        buffer.reserve(HEADER_LEN + self.body.len());
-        buffer.put_slice(&self.header());
-        buffer.put_slice(&self.body);
-    }
-
-    /// The encoded frame up to its body.
-    pub fn header(&self) -> [u8; HEADER_LEN] {
         let length = HEADER_LEN - LENGTH_LEN + self.body.len();
-        let mut header = [0; HEADER_LEN];
-        let mut buffer = &mut header[..];
+        buffer.reserve(LENGTH_LEN + length);
         buffer.put_u32(u32::try_from(length).unwrap_or(u32::MAX));
         buffer.put_u8(FRAME_VERSION);
         buffer.put_u16(self.kind.0);
         buffer.put_u8(self.flags.0);
         buffer.put_u64(self.call);
         buffer.put_u32(self.remaining_ms);
-        header
+        buffer.put_slice(&self.body);
     }
 }
 
