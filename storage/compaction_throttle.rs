@@ -1,4 +1,4 @@
-//! Throttles the compactions that reclaim disk space (decision 83).
+//! Throttles the compactions that reclaim disk space (decision 83), and those of ingested tables (decision 84).
 //!
 //! The rate limiter of RocksDB is fixed at the opening, and would slow the compactions that writes wait for. So the
 //! throttle is a compaction filter that keeps every record, and rests on the thread of the compaction.
@@ -14,6 +14,7 @@ use rocksdb::CompactionDecision;
 use rocksdb::compaction_filter::CompactionFilter;
 use rocksdb::compaction_filter_factory::{CompactionFilterContext, CompactionFilterFactory};
 
+use crate::compaction_urgency::Urgency;
 use crate::cpu_yield::CpuYield;
 
 /// A throttled compaction rests this many times as long as it works.
@@ -32,7 +33,16 @@ pub(crate) struct CompactionThrottle(Arc<State>);
 struct State {
     is_reclaiming: AtomicBool,
     is_ingesting: AtomicBool,
+    has_backlog: AtomicBool,
     is_urgent: AtomicBool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Mode {
+    Rest,
+    /// A transfer waits for the compaction, so the compaction only yields the CPU.
+    Yield,
+    FullSpeed,
 }
 
 impl CompactionThrottle {
@@ -41,32 +51,31 @@ impl CompactionThrottle {
         self.0.is_reclaiming.store(is_reclaiming, Relaxed);
     }
 
-    pub(crate) fn is_reclaiming(&self) -> bool {
-        self.0.is_reclaiming.load(Relaxed)
-    }
-
-    /// The compactions of ingested tables yield the CPU, but never rest: the transfer waits for them.
     pub(crate) fn set_ingesting(&self, is_ingesting: bool) {
         self.0.is_ingesting.store(is_ingesting, Relaxed);
     }
 
-    /// Urgent compactions are not throttled.
-    pub(crate) fn set_urgent(&self, is_urgent: bool) {
-        self.0.is_urgent.store(is_urgent, Relaxed);
+    /// Whether compactions are throttled, unless they are urgent.
+    pub(crate) fn is_active(&self) -> bool {
+        self.0.is_reclaiming.load(Relaxed) || self.0.is_ingesting.load(Relaxed)
     }
 
-    fn rests(&self) -> bool {
-        self.is_reclaiming() && !self.0.is_urgent.load(Relaxed)
+    pub(crate) fn set_urgency(&self, urgency: Urgency) {
+        self.0
+            .has_backlog
+            .store(urgency == Urgency::Backlog, Relaxed);
+        self.0.is_urgent.store(urgency == Urgency::Urgent, Relaxed);
     }
 
-    fn yields(&self) -> bool {
-        self.0.is_ingesting.load(Relaxed)
-    }
-
-    fn rest_after(&self, work: Duration) -> Duration {
-        match self.rests() {
-            true => work.saturating_mul(DELAY_FACTOR).min(REST_MAX),
-            false => Duration::ZERO,
+    fn mode(&self) -> Mode {
+        if self.0.is_urgent.load(Relaxed) {
+            Mode::FullSpeed
+        } else if self.0.is_reclaiming.load(Relaxed) && !self.0.has_backlog.load(Relaxed) {
+            Mode::Rest
+        } else if self.0.is_ingesting.load(Relaxed) {
+            Mode::Yield
+        } else {
+            Mode::FullSpeed
         }
     }
 }
@@ -98,16 +107,20 @@ pub(crate) struct Step {
 
 impl CompactionFilter for Step {
     fn filter(&mut self, _level: u32, key: &[u8], value: &[u8]) -> CompactionDecision {
-        if self.throttle.yields() {
+        let mode = self.throttle.mode();
+        if mode == Mode::Yield {
             self.cpu_yield.after(key, value);
         }
         self.bytes += key.len() + value.len();
         if self.bytes >= STEP_BYTES {
-            let rest = self.throttle.rest_after(self.began.elapsed());
-            if !rest.is_zero() {
-                thread::park_timeout(rest);
+            if mode == Mode::Rest {
+                thread::park_timeout((self.began.elapsed() * DELAY_FACTOR).min(REST_MAX));
             }
             (self.began, self.bytes) = (Instant::now(), 0);
+            if mode != Mode::Yield {
+                // Earlier steps must not earn the right to wait in yields.
+                self.cpu_yield = CpuYield::begin();
+            }
         }
         CompactionDecision::Keep
     }
@@ -119,17 +132,24 @@ impl CompactionFilter for Step {
 
 #[cfg(test)]
 mod tests {
+    use super::Mode::{FullSpeed, Rest, Yield};
     use super::*;
 
     #[test]
-    fn only_a_compaction_that_reclaims_space_and_is_not_urgent_rests() {
-        let (throttle, work) = (CompactionThrottle::default(), Duration::from_millis(2));
-        assert_eq!(throttle.rest_after(work), Duration::ZERO);
-        throttle.set_reclaiming(true);
-        assert_eq!(throttle.rest_after(work), Duration::from_millis(14));
-        assert_eq!(throttle.rest_after(Duration::MAX), REST_MAX);
-        throttle.set_urgent(true);
-        assert_eq!(throttle.rest_after(work), Duration::ZERO);
+    fn a_backlog_ends_the_rests_and_urgency_ends_the_yields() {
+        let modes = |is_reclaiming, is_ingesting| {
+            let throttle = CompactionThrottle::default();
+            throttle.set_reclaiming(is_reclaiming);
+            throttle.set_ingesting(is_ingesting);
+            [Urgency::Normal, Urgency::Backlog, Urgency::Urgent].map(|urgency| {
+                throttle.set_urgency(urgency);
+                throttle.mode()
+            })
+        };
+        assert_eq!(modes(false, false), [FullSpeed; 3]);
+        assert_eq!(modes(true, false), [Rest, FullSpeed, FullSpeed]);
+        assert_eq!(modes(false, true), [Yield, Yield, FullSpeed]);
+        assert_eq!(modes(true, true), [Rest, Yield, FullSpeed]);
     }
 
     #[test]

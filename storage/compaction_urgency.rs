@@ -11,24 +11,40 @@ use crate::stats;
 
 const SAMPLE_EVERY: Duration = Duration::from_millis(500);
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Urgency {
+    Normal,
+    /// Level 0 waits for a compaction, as is usual during a transfer beside writes.
+    Backlog,
+    /// Writes stall, or the disk is low.
+    Urgent,
+}
+
 /// Samples the store until the sender of `closed` is dropped.
 pub(crate) fn watch(engine: &Engine, disk: &DiskWatch, closed: &Receiver<()>) {
     let sample = || {
-        is_urgent(
+        urgency(
             &stats::of(engine, CommitStats::default()),
             disk.usage().pressure(),
         )
     };
     while closed.recv_timeout(SAMPLE_EVERY) == Err(RecvTimeoutError::Timeout) {
+        let urgency = engine.throttle.is_active().then(sample);
         engine
             .throttle
-            .set_urgent(engine.throttle.is_reclaiming() && sample());
+            .set_urgency(urgency.unwrap_or(Urgency::Normal));
     }
 }
 
 /// RocksDB runs one compaction at a time, so a throttled compaction delays all others.
-fn is_urgent(stats: &StoreStats, pressure: DiskPressure) -> bool {
-    stats.has_backlog() || stats.is_stalled || pressure >= DiskPressure::Low
+fn urgency(stats: &StoreStats, pressure: DiskPressure) -> Urgency {
+    if stats.is_stalled || pressure >= DiskPressure::Low {
+        Urgency::Urgent
+    } else if stats.has_backlog() {
+        Urgency::Backlog
+    } else {
+        Urgency::Normal
+    }
 }
 
 #[cfg(test)]
@@ -43,10 +59,14 @@ mod tests {
             is_stalled,
             ..StoreStats::default()
         };
-        assert!(!is_urgent(&stats(25, 1, false), DiskPressure::Normal));
-        assert!(!is_urgent(&stats(26, 0, false), DiskPressure::Normal));
-        assert!(is_urgent(&stats(26, 1, false), DiskPressure::Normal));
-        assert!(is_urgent(&stats(0, 0, true), DiskPressure::Normal));
-        assert!(is_urgent(&stats(0, 0, false), DiskPressure::Low));
+        for (stats, pressure, expected) in [
+            (stats(25, 1, false), DiskPressure::Normal, Urgency::Normal),
+            (stats(26, 0, false), DiskPressure::Normal, Urgency::Normal),
+            (stats(26, 1, false), DiskPressure::Normal, Urgency::Backlog),
+            (stats(26, 1, true), DiskPressure::Normal, Urgency::Urgent),
+            (stats(0, 0, false), DiskPressure::Low, Urgency::Urgent),
+        ] {
+            assert_eq!(urgency(&stats, pressure), expected);
+        }
     }
 }
