@@ -33,3 +33,26 @@ impl TableCompression {
         };
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The numbers of the compressed tables among forty tables of 1 000 bytes, which LZ4 turns into `lz4_bytes`.
+    fn compressed(compression: &mut TableCompression, n: u8, lz4_bytes: u64) -> Vec<u8> {
+        let write = |_: &u8| {
+            let is_compressed = compression.of(n) == DBCompressionType::Lz4;
+            compression.observe(n, 1000, if is_compressed { lz4_bytes } else { 1020 });
+            is_compressed
+        };
+        (0..40).filter(write).collect()
+    }
+
+    #[test]
+    fn incompressible_tables_are_sampled_and_affect_no_other_replication_factor() {
+        let mut compression = TableCompression::default();
+        assert_eq!(compressed(&mut compression, 3, 1020), [0, 16, 32]);
+        assert_eq!(compressed(&mut compression, 2, 600).len(), 40);
+        assert_eq!(compressed(&mut compression, 3, 600), Vec::from_iter(8..40));
+    }
+}
