@@ -7,7 +7,8 @@ use std::{io, iter, mem};
 
 use bytes::{Bytes, BytesMut};
 use cartwheel::store::{
-    Batch, BatchEntry, Bulk, Family, Peek, Range, RangeRead, StoreError, StoreOperation, StoredKey,
+    Batch, BatchEntry, Bulk, Family, Peek, Range, RangeRead, ReadPriority, StoreError,
+    StoreOperation, StoredKey,
 };
 use itertools::{Either, Itertools};
 use rocksdb::properties::PropName;
@@ -143,7 +144,11 @@ impl Engine {
         Ok(value.as_ref().map(copied))
     }
 
-    pub(crate) fn range(&self, range: &Range) -> Result<RangeRead, StoreError> {
+    pub(crate) fn range(
+        &self,
+        range: &Range,
+        priority: ReadPriority,
+    ) -> Result<RangeRead, StoreError> {
         if range.is_reversed && range.family != PACKED {
             return range.read(self.stored(
                 range.family,
@@ -153,7 +158,7 @@ impl Engine {
             )?);
         }
         let entries = self.entries(range.family, &range.from, &range.until)?;
-        let mut cpu_yield = range.is_bulk().then(CpuYield::begin);
+        let mut cpu_yield = (priority == ReadPriority::Background).then(CpuYield::begin);
         range.read(entries.inspect(|entry| {
             if let (Some(cpu_yield), Ok((key, value))) = (&mut cpu_yield, entry) {
                 cpu_yield.after(key, value);

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
 use cartwheel::limits::LOADS_MAX;
-use cartwheel::store::{CompletionSink, Delivery, Family, Range, StoreError, Ticket};
+use cartwheel::store::{CompletionSink, Delivery, Family, Range, ReadPriority, StoreError, Ticket};
 
 use crate::engine::Engine;
 use crate::health::Health;
@@ -38,7 +38,7 @@ pub(crate) struct Load {
 /// The values or the range to read.
 pub(crate) enum Wanted {
     Values(Family, Vec<(Ticket, Bytes)>),
-    Range(Ticket, Range),
+    Range(Ticket, Range, ReadPriority),
 }
 
 impl Load {
@@ -48,8 +48,8 @@ impl Load {
         }
         match self.what {
             Wanted::Values(family, keys) => read_values(&self.sink, family, keys, engine),
-            Wanted::Range(ticket, range) => {
-                Delivery::of_range(self.sink, ticket, engine.range(&range)).deliver();
+            Wanted::Range(ticket, range, priority) => {
+                Delivery::of_range(self.sink, ticket, engine.range(&range, priority)).deliver();
             }
         }
     }
@@ -62,7 +62,7 @@ impl Load {
                     .map(|(ticket, _)| (ticket, Err(error.clone())));
                 Delivery::of_loads(self.sink, failed.collect())
             }
-            Wanted::Range(ticket, _) => Delivery::of_range(self.sink, ticket, Err(error.clone())),
+            Wanted::Range(ticket, ..) => Delivery::of_range(self.sink, ticket, Err(error.clone())),
         };
         delivery.deliver();
     }

@@ -10,8 +10,8 @@ use bytes::Bytes;
 use cartwheel::fixed_settings::FixedSettings;
 use cartwheel::node::{ClusterId, NodeId, ShardId, StoreId};
 use cartwheel::store::{
-    CommitStats, Committer, CompletionSink, DiskUsage, Family, Identity, Peek, Range, ReplicaStore,
-    Sinks, StoreError, StoreStats, Submission, Table, Ticket,
+    CommitStats, Committer, CompletionSink, DiskUsage, Family, Identity, Peek, Range, ReadPriority,
+    ReplicaStore, Sinks, StoreError, StoreStats, Submission, Table, Ticket,
 };
 
 use crate::commit::{COMMIT_QUEUE_MAX, Command, Committing, Queued};
@@ -257,8 +257,8 @@ impl ReplicaStore for RocksStore {
         }
     }
 
-    fn load_range(&self, shard: ShardId, ticket: Ticket, range: Range) {
-        self.read(self.sink(shard), Wanted::Range(ticket, range));
+    fn load_range(&self, shard: ShardId, ticket: Ticket, range: Range, priority: ReadPriority) {
+        self.read(self.sink(shard), Wanted::Range(ticket, range, priority));
     }
 
     fn stage(&self, table: Table, staged: Box<dyn FnOnce(Table) + Send>) {

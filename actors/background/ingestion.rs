@@ -46,7 +46,8 @@ impl NodeContext {
                 bytes_max: RANGE_BYTES_MAX,
                 is_reversed: false,
             };
-            let local = self.reader.read(range).await?;
+            // Client requests for the held keys wait meanwhile.
+            let local = self.reader.foreground().read(range).await?;
             records.leave_out(&local.entries);
             match local.entries.last() {
                 Some((last, _)) if !local.whole => from = successor(last),

@@ -13,8 +13,8 @@ use cartwheel::limits::{
 };
 use cartwheel::node::ShardId;
 use cartwheel::store::{
-    Batch, Completion, CompletionSink, Durability, Family, Peek, Range, RangeRead, ReplicaStore,
-    StoreError, Submission, Ticket,
+    Batch, Completion, CompletionSink, Durability, Family, Peek, Range, RangeRead, ReadPriority,
+    ReplicaStore, StoreError, Submission, Ticket,
 };
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
@@ -142,7 +142,8 @@ impl ExtensionStore {
         let credit = Credit::of(&self.reads, 1).await?;
         let (reply, received) = oneshot::channel();
         let ticket = self.in_flight.add(Reply::Range(reply), credit);
-        self.store.load_range(self.shard, ticket, range);
+        self.store
+            .load_range(self.shard, ticket, range, ReadPriority::Foreground);
         Ok(received.await.map_err(|_| ExtensionStoreError::Closed)??)
     }
 

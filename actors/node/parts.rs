@@ -11,7 +11,7 @@ use cartwheel::limits::UNFINISHED_SHARE_BYTES;
 use cartwheel::membership::{Member, MemberList};
 use cartwheel::node::{IncarnationId, ShardId};
 use cartwheel::ring::Ring;
-use cartwheel::store::StoreError;
+use cartwheel::store::{ReadPriority, StoreError};
 use cartwheel::util::RestartRule;
 
 use super::routes::Routes;
@@ -309,7 +309,7 @@ fn background(
         reader: StoreReader {
             node,
             actor: mailboxes.ranges.address(),
-            is_for_clients: false,
+            priority: ReadPriority::Background,
         },
         store: Arc::downgrade(&options.runtime.store),
         rebuild: Arc::clone(rebuild),

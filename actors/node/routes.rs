@@ -17,7 +17,7 @@ use crate::background::NodeContext;
 use crate::bridge::{Links, MissingHandler, PeerIdentity, Peers, Router};
 use crate::cluster::{ClockWatch, ClusterClock, GossipActor, LayoutSource, Members, RingActor};
 use crate::extension::Registered;
-use crate::runtime::{SharedStats, StoreReader};
+use crate::runtime::SharedStats;
 use crate::server::Authenticator;
 use crate::shard::{PeerStates, ShardDispatcher};
 use crate::supervision::Supervision;
@@ -81,13 +81,6 @@ impl Routes<'_> {
         router.to_actor::<Tombstone, _>(node, &mailboxes.gc.address());
     }
 
-    fn reader_for_clients(&self) -> StoreReader {
-        StoreReader {
-            is_for_clients: true,
-            ..self.background.reader.clone()
-        }
-    }
-
     fn buckets(&self, layouts: LayoutAdmin) -> MetadataAdmin {
         MetadataAdmin {
             layouts,
@@ -110,7 +103,7 @@ impl Routes<'_> {
             members: self.members.clone(),
             peers: self.peers.clone(),
             shards: Arc::clone(&self.shards),
-            reader: self.reader_for_clients(),
+            reader: self.background.reader.foreground(),
             entropy: Arc::clone(&self.options.runtime.entropy),
             clock: Arc::clone(&self.shards.clock),
         }
@@ -126,7 +119,7 @@ impl Routes<'_> {
             clock: Arc::clone(&self.shards.clock),
             peers: self.peers.clone(),
             rebuild: Arc::clone(&self.background.rebuild),
-            reader: self.reader_for_clients(),
+            reader: self.background.reader.foreground(),
             layout_sync: self.mailboxes.layout_sync.address().recipient(),
             outcomes: Arc::clone(outcomes),
         }

@@ -9,7 +9,9 @@ use std::sync::Arc;
 use actix::{Actor, Addr, AsyncContext, Context, Handler, Message, ResponseFuture, Supervised};
 use cartwheel::message::client::RequestError;
 use cartwheel::node::{NodeId, ShardId};
-use cartwheel::store::{Completion, Range, RangeRead, ReplicaStore, StoreError, Ticket};
+use cartwheel::store::{
+    Completion, Range, RangeRead, ReadPriority, ReplicaStore, StoreError, Ticket,
+};
 use tokio::sync::oneshot;
 
 use super::{Completions, Sink};
@@ -28,6 +30,7 @@ pub struct RangeReader {
 
 struct Waiting {
     range: Range,
+    priority: ReadPriority,
     reply: oneshot::Sender<Result<RangeRead, StoreError>>,
 }
 
@@ -55,9 +58,9 @@ impl RangeReader {
             }
             let ticket = Ticket(self.next_ticket);
             self.next_ticket += 1;
-            let range = next.range.clone();
+            let (range, priority) = (next.range.clone(), next.priority);
             self.in_flight = Some((ticket, next));
-            self.store.load_range(READER_SHARD, ticket, range);
+            self.store.load_range(READER_SHARD, ticket, range, priority);
         }
     }
 
@@ -106,20 +109,21 @@ impl Handler<Completions> for RangeReader {
 pub struct StoreReader {
     pub node: NodeId,
     pub actor: Addr<RangeReader>,
-    /// Whether a client waits for these reads.
-    pub is_for_clients: bool,
+    pub priority: ReadPriority,
 }
 
 impl StoreReader {
+    /// A reader for ranges that client requests wait for.
+    pub fn foreground(&self) -> Self {
+        Self {
+            priority: ReadPriority::Foreground,
+            ..self.clone()
+        }
+    }
+
     pub async fn read(&self, range: Range) -> Result<RangeRead, RequestError> {
-        let (node, is_for_clients) = (self.node, self.is_for_clients);
-        let read = self
-            .actor
-            .send(ReadRange {
-                range,
-                is_for_clients,
-            })
-            .await;
+        let (node, priority) = (self.node, self.priority);
+        let read = self.actor.send(ReadRange { range, priority }).await;
         read.unwrap_or(Err(RequestError::Restarted { node }))
     }
 }
@@ -128,7 +132,7 @@ impl StoreReader {
 #[rtype(result = "Result<RangeRead, RequestError>")]
 struct ReadRange {
     range: Range,
-    is_for_clients: bool,
+    priority: ReadPriority,
 }
 
 impl Handler<ReadRange> for RangeReader {
@@ -136,19 +140,19 @@ impl Handler<ReadRange> for RangeReader {
 
     fn handle(
         &mut self,
-        ReadRange {
-            range,
-            is_for_clients,
-        }: ReadRange,
+        ReadRange { range, priority }: ReadRange,
         _: &mut Self::Context,
     ) -> Self::Result {
         let (reply, read) = oneshot::channel();
-        let queue = if is_for_clients {
-            &mut self.for_clients
-        } else {
-            &mut self.for_jobs
+        let queue = match priority {
+            ReadPriority::Foreground => &mut self.for_clients,
+            ReadPriority::Background => &mut self.for_jobs,
         };
-        queue.push_back(Waiting { range, reply });
+        queue.push_back(Waiting {
+            range,
+            priority,
+            reply,
+        });
         self.read_next();
         let node = self.node;
         Box::pin(async move {

@@ -19,7 +19,7 @@ use cartwheel::node::{NodeId, ShardId};
 use cartwheel::replica::{Action, BulkStep, Command, Effect, Replica, ReplicaError};
 use cartwheel::ring::Ring;
 use cartwheel::store::{
-    Batch, Completion, DiskPressure, DiskUsage, Durability, Family, Submission,
+    Batch, Completion, DiskPressure, DiskUsage, Durability, Family, ReadPriority, Submission,
 };
 use cartwheel::version::ContextSecret;
 use tokio::sync::mpsc;
@@ -230,7 +230,7 @@ impl ReplicaActor {
         let ticket = self.machine.ticket();
         if let Some(range) = startup.next(ticket) {
             let store = &self.parts.runtime.store;
-            store.load_range(self.parts.shard, ticket, range);
+            store.load_range(self.parts.shard, ticket, range, ReadPriority::Foreground);
         }
     }
 

@@ -10,8 +10,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use cartwheel::node::ShardId;
 use cartwheel::store::{
-    Bulk, Committer, CompletionSink, Delivery, DiskUsage, Family, Peek, Range, ReplicaStore, Sinks,
-    StoreError, StoreOperation, Submission, Ticket,
+    Bulk, Committer, CompletionSink, Delivery, DiskUsage, Family, Peek, Range, ReadPriority,
+    ReplicaStore, Sinks, StoreError, StoreOperation, Submission, Ticket,
 };
 use cartwheel_memory_store::{MemoryMode, MemoryStore};
 use tokio::sync::Notify;
@@ -284,7 +284,7 @@ impl ReplicaStore for SlowStore {
     }
 
     /// Ranges wait for the next turn only: nothing of a request hangs on them.
-    fn load_range(&self, shard: ShardId, ticket: Ticket, range: Range) {
+    fn load_range(&self, shard: ShardId, ticket: Ticket, range: Range, priority: ReadPriority) {
         let mut state = self.state();
         let key = state.unreadable_within(&range).unwrap_or_default();
         if let Err(error) = state.read(range.family, &key) {
@@ -293,7 +293,7 @@ impl ReplicaStore for SlowStore {
             return delivery.deliver();
         }
         drop(state);
-        self.memory.load_range(shard, ticket, range);
+        self.memory.load_range(shard, ticket, range, priority);
         self.asked.notify_one();
     }
 

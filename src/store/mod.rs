@@ -34,7 +34,7 @@ pub use cartwheel_wire::store::{DiskPressure, DiskUsage, StoreAge};
 pub use dirty_slice::DirtySlice;
 pub use hint_key::{HintKey, hint_recorded, hint_value};
 pub use identity::{Identity, IdentityError, STORE_FORMAT};
-pub use range::{Range, RangeRead, successor};
+pub use range::{Range, RangeRead, ReadPriority, successor};
 pub use sinks::Sinks;
 pub use stats::{CommitStats, StoreStats};
 pub use stored_key::{SliceId, StoredKey, StoredKeyError};
@@ -141,7 +141,7 @@ pub trait ReplicaStore: Committer {
     }
 
     /// Reads a range, from disk if necessary. The shard's sink gets the result as `RangeLoaded`.
-    fn load_range(&self, shard: ShardId, ticket: Ticket, range: Range);
+    fn load_range(&self, shard: ShardId, ticket: Ticket, range: Range, priority: ReadPriority);
 
     /// Prepares a table for a cheap [`Bulk::Ingest`], and passes the table to `staged` on any thread. A table that could
     /// not be prepared can still be ingested. The caller limits its tables in flight.

@@ -20,6 +20,15 @@ pub struct Range {
     pub is_reversed: bool,
 }
 
+/// Who waits for a range read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReadPriority {
+    /// A client request may wait for the read.
+    Foreground,
+    /// Only a background job waits, so the read may yield the CPU to other threads.
+    Background,
+}
+
 /// The first entries of a range, in key order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RangeRead {
@@ -30,11 +39,6 @@ pub struct RangeRead {
 }
 
 impl Range {
-    /// Whether this is a background job's read of records, which only bytes limit. A store may give it a low priority.
-    pub fn is_bulk(&self) -> bool {
-        self.family == Family::Objects && self.entries_max == usize::MAX
-    }
-
     /// Collects entries up to the range's limits. All store implementations use this function.
     pub fn read<E>(
         &self,

@@ -19,7 +19,7 @@ use bytes::Bytes;
 use cartwheel::node::ShardId;
 use cartwheel::store::{
     Committer, CompletionSink, Delivery, Family, Identity, IdentityError, Peek, Range,
-    ReplicaStore, StoreError, StoreOperation, Submission, Ticket,
+    ReadPriority, ReplicaStore, StoreError, StoreOperation, Submission, Ticket,
 };
 
 use self::state::{Load, State, Wanted};
@@ -169,7 +169,7 @@ impl ReplicaStore for MemoryStore {
         deliver(deliveries);
     }
 
-    fn load_range(&self, shard: ShardId, ticket: Ticket, range: Range) {
+    fn load_range(&self, shard: ShardId, ticket: Ticket, range: Range, _: ReadPriority) {
         let what = Wanted::Range(range);
         let deliveries = self.state().load(shard, Load { ticket, what });
         deliver(deliveries);

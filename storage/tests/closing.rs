@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use cartwheel::node::ShardId;
 use cartwheel::store::{
-    Batch, Committer, Completion, CompletionSink, Durability, Family, ReplicaStore, StoreOperation,
-    Submission, Ticket,
+    Batch, Committer, Completion, CompletionSink, Durability, Family, ReadPriority, ReplicaStore,
+    StoreOperation, Submission, Ticket,
 };
 use cartwheel_storage::{RocksStore, is_open};
 use tempfile::TempDir;
@@ -71,7 +71,12 @@ fn requests_after_closing_fail() {
     store.close();
     store.submit(submission(2, Durability::Synced));
     store.load(ShardId(0), Ticket(3), Family::Objects, key(1));
-    store.load_range(ShardId(0), Ticket(4), range("", "z"));
+    store.load_range(
+        ShardId(0),
+        Ticket(4),
+        range("", "z"),
+        ReadPriority::Foreground,
+    );
     let error = store.peek(Family::Objects, &key(1)).unwrap_err();
     assert_eq!(error.operation, StoreOperation::Write);
     assert_eq!(error.cause, "it is closed");

@@ -7,8 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use cartwheel::node::ShardId;
 use cartwheel::store::{
-    Batch, Completion, CompletionSink, Durability, Family, Peek, Range, RangeRead, Submission,
-    Ticket,
+    Batch, Completion, CompletionSink, Durability, Family, Peek, Range, RangeRead, ReadPriority,
+    Submission, Ticket,
 };
 
 use super::Subject;
@@ -129,7 +129,9 @@ impl<'a, S: Subject> Shard<'a, S> {
     /// Asks the disk for a range without waiting.
     pub fn start_load_range(&self, range: Range) -> Ticket {
         let ticket = self.next_ticket();
-        self.subject.store().load_range(self.id, ticket, range);
+        self.subject
+            .store()
+            .load_range(self.id, ticket, range, ReadPriority::Foreground);
         ticket
     }
 
