@@ -46,6 +46,8 @@ impl CpuYield {
     }
 
     fn end_step(&mut self, now: Instant, timed_yield: impl FnOnce() -> Duration) {
+        #[cfg(test)]
+        tests::STEPS.set(tests::STEPS.get() + 1);
         self.bytes = 0;
         let worked = (now - self.began).saturating_sub(self.waited);
         if self.waited <= worked * WAIT_FACTOR_MAX {
@@ -55,30 +57,4 @@ impl CpuYield {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// The yields and the milliseconds of a task with 100 ms of work in a thousand steps.
-    fn task(each_yield: Duration) -> (u32, u128) {
-        let mut task = CpuYield::begin();
-        let (mut now, mut yields) = (task.began, 0);
-        for _ in 0..1000 {
-            now += Duration::from_micros(100);
-            task.end_step(now, || {
-                (now, yields) = (now + each_yield, yields + 1);
-                each_yield
-            });
-        }
-        (yields, (now - task.began).as_millis())
-    }
-
-    #[test]
-    fn a_task_yields_after_every_step_beside_short_requests() {
-        assert_eq!(task(Duration::from_micros(200)), (1000, 300));
-    }
-
-    #[test]
-    fn a_task_keeps_a_quarter_of_its_speed_on_saturated_cores() {
-        assert_eq!(task(Duration::from_millis(8)), (38, 404));
-    }
-}
+mod tests;
