@@ -154,16 +154,27 @@ async fn a_backup_under_load_with_a_node_down_has_every_acknowledged_write_and_d
     );
 }
 
-/// Removes and damages a segment of the newest backup, and puts the segment back afterwards.
-async fn damage_stops_pruning(cluster: &Cluster, target: &str, segment: &Path, bytes: &[u8]) {
+/// Removes and damages a segment of the newest backup, and puts the segment back afterwards. Prunes the oldest of three
+/// backups meanwhile, and returns the freed bytes.
+async fn damage_stops_pruning(
+    cluster: &Cluster,
+    target: &str,
+    segment: &Path,
+    bytes: &[u8],
+) -> u64 {
+    let unverified = ["backup", "prune", target, "--keep", "2", "--no-verify"];
     let prune = ["backup", "prune", target, "--keep", "1"];
     fs::remove_file(segment).unwrap();
-    let refused = on(cluster, &prune).await;
-    assert!(refused.failed(3).contains(".segment is missing"));
+    for command in [&prune[..], &unverified] {
+        let refused = on(cluster, command).await;
+        assert!(refused.failed(3).contains(".segment is missing"));
+    }
     fs::write(segment, vec![0; bytes.len()]).unwrap();
     let refused = on(cluster, &prune).await;
     assert!(refused.failed(3).contains("wrong checksum"));
+    let pruned = on(cluster, &unverified).await.json();
     fs::write(segment, bytes).unwrap();
+    number(&pruned, "freed_bytes")
 }
 
 #[tokio::test]
@@ -203,11 +214,12 @@ async fn an_incremental_backup_survives_pruning_and_restores_into_another_partit
         &format!("segments/{}", next["backup"].as_str().unwrap()),
     );
     let (segment, bytes) = segments.first_key_value().unwrap();
-    damage_stops_pruning(&original, target, segment, bytes).await;
+    let freed = damage_stops_pruning(&original, target, segment, bytes).await;
+    assert_eq!(freed, first["bytes"]);
     let pruned = on(&original, &["backup", "prune", target, "--keep", "1"])
         .await
         .json();
-    assert_eq!(pruned["freed_bytes"], first["bytes"]);
+    assert_eq!(pruned["freed_bytes"], 0);
     let listed = on(&original, &["backup", "list", target]).await.json();
     assert_eq!(
         (listed.as_array().unwrap().len(), &listed[0]["backup"]),
