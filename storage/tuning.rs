@@ -71,6 +71,10 @@ const BACKGROUND_JOBS: i32 = 2;
 /// (decision 63).
 const BYTES_PER_SYNC: u64 = 128 * 1024;
 
+/// A compaction begins with a read of this size from each table of level 0. With RocksDB's default of 2 MiB, syncs of
+/// the log waited behind up to 200 MB of reads during a transfer.
+const COMPACTION_READAHEAD_BYTES: usize = 256 * 1024;
+
 /// The size limit of RocksDB's diagnostic log: a few megabytes suffice.
 const INFO_LOG_BYTES_MAX: usize = 4 * MIB;
 const INFO_LOGS_KEPT: usize = 4;
@@ -96,6 +100,7 @@ pub(crate) fn database(chains_logs: bool, preallocates: bool) -> Result<Options,
     options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
     options.set_max_total_wal_size(WAL_BYTES_MAX);
     options.set_max_background_jobs(BACKGROUND_JOBS);
+    options.set_compaction_readahead_size(COMPACTION_READAHEAD_BYTES);
     options.set_bytes_per_sync(BYTES_PER_SYNC);
     options.set_writable_file_max_buffer_size(BYTES_PER_SYNC);
     // Free old memtables and files in the background. Otherwise their last reader, possibly a shard, would block.
