@@ -36,6 +36,9 @@ const ROUNDS_MAX: usize = 3;
 /// A source that takes longer to name its slices is not asked for them.
 const OFFER_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// The time between two requests for offers. Each reads all Merkle roots on both nodes, while client requests wait.
+const OFFER_INTERVAL: Duration = Duration::from_millis(25);
+
 /// The bytes of a page under client load. Copying a larger page would delay requests on both nodes.
 pub(super) const PAGE_BYTES_UNDER_LOAD: usize = 256 * 1024;
 
@@ -81,7 +84,9 @@ impl NodeContext {
         slices: &BTreeSet<SliceId>,
     ) -> Result<u64, ExchangeError> {
         let (ring, began_in, mut streams) = (self.ring(), self.conditions(), Streams::default());
-        let offers = self.exchange_peers(&ring).into_iter().map(async |source| {
+        let sources = self.exchange_peers(&ring).into_iter().zip(0..);
+        let offers = sources.map(async |(source, turn): (NodeId, u32)| {
+            tokio::time::sleep(OFFER_INTERVAL * turn).await;
             let exchange = tokio::time::timeout(OFFER_TIMEOUT, self.begin(source, None))
                 .await
                 .ok()?
