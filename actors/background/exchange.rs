@@ -36,6 +36,9 @@ use crate::shard::JoinClocks;
 /// The timeout of a reply: a page of records from a slow disk takes a second.
 pub(super) const REPLY_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// The largest delay factor of a transfer that restores lost replicas.
+const URGENT_DELAY_FACTOR: u32 = 3;
+
 /// Why an exchange ended early.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ExchangeError {
@@ -222,13 +225,14 @@ impl NodeContext {
         let _ = self.begin(peer, None).await;
     }
 
-    /// A planned rebalance is not urgent. Lost replicas are restored as fast as client load allows.
+    /// A planned rebalance is not urgent. A transfer that restores lost replicas has a higher floor.
     pub(super) fn delay_factor(&self, kind: JobKind) -> u32 {
+        let planned = self.config.rebalance_delay_factor;
         let is_planned = kind != JobKind::Rebuild && self.shards.ring.read().only_moves();
-        if is_planned {
-            self.config.rebalance_delay_factor
-        } else {
-            1
+        match kind {
+            _ if is_planned => planned,
+            JobKind::Rebuild | JobKind::Rebalance => planned.min(URGENT_DELAY_FACTOR),
+            _ => 1,
         }
     }
 

@@ -75,7 +75,9 @@ impl Job {
     ) {
         self.remote += step.remote;
         local += self.remote;
-        self.delay = self.throttle.observe(step, took, local, now);
+        // Steps run concurrently, so an earlier step's delay may not be over.
+        let remaining = self.delay.saturating_sub(self.idle_for(now));
+        self.delay = remaining + self.throttle.observe(step, took, local, now);
         let unpaid = self.time_to_pay(limit).saturating_sub(self.idle_for(now));
         let unpaid = unpaid.as_secs_f64() * limit.map_or(0, NonZeroU64::get) as f64;
         self.debt = unpaid as u64 + step.bytes;

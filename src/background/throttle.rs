@@ -35,6 +35,11 @@ const DELAY_MAX: Duration = Duration::from_millis(2);
 const WINDOW_REQUESTS: u64 = 10;
 const WINDOW: Duration = Duration::from_millis(250);
 
+/// Each window multiplies the delay factor by the first number if client requests were slow, and else by the second.
+/// The factor therefore settles where about one window in four is slow (decision 85).
+const BACKOFF: f64 = 2.0;
+const RECOVERY: f64 = 0.8;
+
 /// What one step of a job has done.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct StepReport {
@@ -46,8 +51,8 @@ pub struct StepReport {
     pub bytes: u64,
     /// The client requests of the peer since the last step.
     pub remote: ClientLoad,
-    /// While client requests are slow, the delay before the next step is this multiple of the step's duration. Under
-    /// other client load the multiple is at most one.
+    /// The longest delay before the next step, as a multiple of the step's duration. Beside fast client requests the
+    /// multiple falls to one.
     pub delay_factor: u32,
 }
 
@@ -65,6 +70,8 @@ pub struct Throttle {
     is_under_load: bool,
     /// Whether client requests were slow in the last window. Most steps are too short to see a slow request end.
     was_slow: bool,
+    /// The delay as a multiple of a step's duration, unless the step's own factor is lower.
+    delay_factor: f64,
 }
 
 impl Default for Throttle {
@@ -78,6 +85,8 @@ impl Default for Throttle {
             window: None,
             is_under_load: true,
             was_slow: false,
+            // Slow start: several nodes begin a rebalance at once, and none knows the spare capacity yet.
+            delay_factor: f64::INFINITY,
         }
     }
 }
@@ -119,19 +128,19 @@ impl Throttle {
         if self.is_under_load {
             self.resize(took, step.read.max(step.outcome.tried.into()));
         }
-        self.count(requests, now);
+        if self.end_window(requests, now) {
+            let gain = if self.was_slow { BACKOFF } else { RECOVERY };
+            self.delay_factor = (self.delay_factor(step) * gain).max(1.0);
+        }
+        let work = took.min(DELAY_MAX + working_time(step.bytes));
         match self.is_under_load {
-            true => took.min(DELAY_MAX + working_time(step.bytes)) * self.delay_factor(step),
+            true => work.mul_f64(self.delay_factor(step)),
             false => Duration::ZERO,
         }
     }
 
-    fn delay_factor(&self, step: &StepReport) -> u32 {
-        if self.is_yielding() {
-            step.delay_factor
-        } else {
-            step.delay_factor.min(1)
-        }
+    fn delay_factor(&self, step: &StepReport) -> f64 {
+        self.delay_factor.min(step.delay_factor.into())
     }
 
     fn size_max(&self) -> u16 {
@@ -157,14 +166,17 @@ impl Throttle {
         self.steps += 1;
     }
 
-    fn count(&mut self, requests: ClientLoad, now: Moment) {
+    /// Measures the client load if the window is over. Returns whether the window was over.
+    fn end_window(&mut self, requests: ClientLoad, now: Moment) -> bool {
         let (since, before) = *self.window.get_or_insert((now, requests));
-        if now.since(since) >= WINDOW {
+        let is_over = now.since(since) >= WINDOW;
+        if is_over {
             let new = requests.since(before);
             self.is_under_load = new.answered >= WINDOW_REQUESTS;
             self.was_slow = self.is_under_load && new.is_slow();
             self.window = Some((now, requests));
         }
+        is_over
     }
 }
 
@@ -242,25 +254,42 @@ mod tests {
                 .filter(|delay| *delay == DELAY_MAX * 3)
                 .count()
         };
-        assert_eq!([delays(10), delays(100)], [500, 5]);
+        assert_eq!([delays(10), delays(100)], [500, 0]);
     }
 
-    #[test]
-    fn a_job_keeps_half_of_the_time_beside_fast_requests_and_its_floor_beside_slow_ones() {
-        let delay = |delay_factor, slow| {
-            let step = StepReport {
-                delay_factor,
-                ..StepReport::default()
-            };
-            let requests = ClientLoad {
+    /// The delays in milliseconds after steps of 2 ms, one in each window, with so many of a hundred requests slow.
+    fn delays(delay_factor: u32, slow: &[u64]) -> Vec<u128> {
+        let step = StepReport {
+            delay_factor,
+            ..StepReport::default()
+        };
+        let (mut throttle, mut now) = (Throttle::default(), Moment::default());
+        let mut requests = ClientLoad::default();
+        let delay = |&slow| {
+            requests += ClientLoad {
                 answered: 100,
                 slow,
             };
-            Throttle::default().observe(&step, DELAY_MAX, requests, Moment::default())
+            now = now.after(WINDOW);
+            throttle
+                .observe(&step, DELAY_MAX, requests, now)
+                .as_millis()
         };
+        slow.iter().map(delay).collect()
+    }
+
+    #[test]
+    fn a_job_starts_at_its_floor_and_speeds_up_to_half_of_the_time_beside_fast_requests() {
         assert_eq!(
-            [delay(3, 0), delay(3, 50), delay(0, 50)],
-            [DELAY_MAX, DELAY_MAX * 3, Duration::ZERO]
+            delays(10, &[0; 14]),
+            [20, 16, 12, 10, 8, 6, 5, 4, 3, 2, 2, 2, 2, 2]
         );
+    }
+
+    #[test]
+    fn slow_requests_double_the_delay_until_the_job_is_at_its_floor() {
+        let slow = [&[0; 20][..], &[3; 6], &[0]].concat();
+        assert_eq!(delays(10, &slow)[19..], [2, 4, 8, 16, 20, 20, 20, 16]);
+        assert_eq!(delays(0, &slow), [0; 27]);
     }
 }

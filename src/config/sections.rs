@@ -226,7 +226,7 @@ pub struct RepairSection {
     pub scrub_bytes_per_second: u64,
     /// The client latency above which repairs are throttled.
     pub slow_request_ms: u32,
-    /// While client requests are slow, the delay after each rebalance step as a multiple of the step's duration.
+    /// The longest delay after a rebalance step, as a multiple of the step's duration.
     pub rebalance_delay_factor: u32,
 }
 

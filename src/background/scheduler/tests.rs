@@ -64,6 +64,25 @@ fn client_load_that_one_job_meets_limits_all_jobs() {
 }
 
 #[test]
+fn the_delays_of_concurrent_steps_add_up() {
+    let mut scheduler = Scheduler::new(0);
+    let report = StepReport {
+        delay_factor: 1,
+        ..StepReport::default()
+    };
+    let grants = [(); 2].map(|()| {
+        scheduler.request(Rebalance, Rebalance);
+        scheduler.next(at(0)).unwrap().1.unwrap()
+    });
+    for (grant, end) in grants.into_iter().zip([2, 3]) {
+        scheduler.finish(grant.step, Some(report), ClientLoad::default(), at(end));
+    }
+    scheduler.request(Rebalance, Rebalance);
+    assert_eq!(granted(&mut scheduler, at(5)), []);
+    assert_eq!(granted(&mut scheduler, at(6)), [Rebalance]);
+}
+
+#[test]
 fn a_pause_refuses_one_kind_and_a_resume_deletes_its_setting() {
     let mut scheduler = Scheduler::new(0);
     change(&mut scheduler, Repair, JobChange::Pause);
