@@ -48,3 +48,4 @@ pub use library::Library;
 pub use offline::OfflineStore;
 pub use open_error::{OpenError, is_disk_full};
 pub use rocks_store::{OpenOptions, RocksStore};
+pub use staging::STAGED_BYTES_MIN;

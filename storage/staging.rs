@@ -11,8 +11,9 @@ use crate::ingestion::StagedFile;
 use crate::level_0::{Limits, QUIET};
 use crate::table_compression::TableCompression;
 
-/// Smaller tables go through the log: an ingestion costs four syncs and often a flush, and leaves a file.
-pub(crate) const STAGED_BYTES_MIN: usize = 512 * 1024;
+/// A table with fewer bytes of keys and records goes through the log: an ingestion costs four syncs and often a flush,
+/// and leaves a file.
+pub const STAGED_BYTES_MIN: usize = 512 * 1024;
 
 /// The tables that may wait for the thread. Further tables go through the log.
 pub(crate) const STAGING_QUEUE_MAX: usize = 16;

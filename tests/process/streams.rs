@@ -20,12 +20,12 @@ const PATIENCE: Duration = Duration::from_secs(120);
 
 /// Each value alone is large enough for a table file.
 const FILES: u64 = 120;
-const FILE_BYTES: usize = 270_000;
+const FILE_BYTES: usize = cartwheel_storage::STAGED_BYTES_MIN;
 
 fn content(file: u64) -> Vec<u8> {
-    let mut block = [0; FILE_BYTES / 10];
+    let mut block = [0; FILE_BYTES / 32];
     StdRng::seed_from_u64(file).fill_bytes(&mut block);
-    block.repeat(10)
+    block.repeat(32)
 }
 
 async fn until(what: &str, holds: impl AsyncFn() -> bool) {
@@ -136,7 +136,7 @@ async fn a_join_survives_a_flipped_byte_kills_of_both_ends_a_full_disk_and_a_can
     let own = format!("listen.bridge={}", cluster.bridge(1));
     tokio::spawn(relay(listener, cluster.bridge(1), Arc::clone(&has_flipped)));
     restart(&mut cluster, 1, &[&public, &own]).await;
-    command(&cluster, "jobs throttle rebalance 1MB").await;
+    command(&cluster, "jobs throttle rebalance 2MB").await;
     cluster.start_new_node(None);
     cluster.serves(4).await;
     join(&cluster, &client).await;
