@@ -11,8 +11,9 @@ use cartwheel::store::{Family, StoreOperation};
 use crate::engine::Engine;
 use crate::tuning::{SLOWING_TABLES, STOPPING_TABLES, WAITING_TABLES};
 
-/// The limits are lowered by one step after this time without an ingestion.
-pub(crate) const QUIET: Duration = Duration::from_secs(5);
+/// The limits are lowered by one step after this time without an ingestion. A rebalance at its floor ingests its
+/// tables about ten seconds apart.
+pub(crate) const QUIET: Duration = Duration::from_secs(15);
 
 const RAISED_WAITING_TABLES: i32 = 96;
 const RAISED_SLOWING_TABLES: i32 = 160;
