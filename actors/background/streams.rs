@@ -39,6 +39,9 @@ const OFFER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The time between two requests for offers. Each reads all Merkle roots on both nodes, while client requests wait.
 const OFFER_INTERVAL: Duration = Duration::from_millis(25);
 
+/// A large cluster shortens the interval, so that all requests are sent within this time.
+const OFFERS_WITHIN: Duration = Duration::from_secs(1);
+
 /// The bytes of a page under client load. Copying a larger page would delay requests on both nodes.
 pub(super) const PAGE_BYTES_UNDER_LOAD: usize = 256 * 1024;
 
@@ -84,23 +87,28 @@ impl NodeContext {
         slices: &BTreeSet<SliceId>,
     ) -> Result<u64, ExchangeError> {
         let (ring, began_in, mut streams) = (self.ring(), self.conditions(), Streams::default());
-        let sources = self.exchange_peers(&ring).into_iter().zip(0..);
-        let offers = sources.map(async |(source, turn): (NodeId, u32)| {
-            tokio::time::sleep(OFFER_INTERVAL * turn).await;
-            let exchange = tokio::time::timeout(OFFER_TIMEOUT, self.begin(source, None))
-                .await
-                .ok()?
-                .ok()?;
-            let is_reader = |slice: &SliceId| ring.placement(*slice).readers().contains(&source);
-            Some((
-                source,
-                exchange
-                    .to_stream(slices)
-                    .into_iter()
-                    .filter(is_reader)
-                    .collect::<Vec<_>>(),
-            ))
-        });
+        let sources = self.exchange_peers(&ring);
+        let interval = OFFER_INTERVAL.min(OFFERS_WITHIN / sources.len().max(1) as u32);
+        let offers = sources
+            .into_iter()
+            .zip(0..)
+            .map(async |(source, turn): (NodeId, u32)| {
+                tokio::time::sleep(interval * turn).await;
+                let exchange = tokio::time::timeout(OFFER_TIMEOUT, self.begin(source, None))
+                    .await
+                    .ok()?
+                    .ok()?;
+                let is_reader =
+                    |slice: &SliceId| ring.placement(*slice).readers().contains(&source);
+                Some((
+                    source,
+                    exchange
+                        .to_stream(slices)
+                        .into_iter()
+                        .filter(is_reader)
+                        .collect::<Vec<_>>(),
+                ))
+            });
         join_all(offers)
             .await
             .into_iter()
