@@ -203,7 +203,7 @@ impl NodeContext {
                 .iter()
                 .map(|(key, record)| (key.len() + record.len()) as u64)
                 .sum();
-            report.delay_factor = self.config.rebalance_delay_factor;
+            report.delay_factor = self.delay_factor(JobKind::Cleanup);
             all += report.outcome;
             permit.finish(report);
             match read.entries.last() {
@@ -251,7 +251,7 @@ impl NodeContext {
             });
             let mut report = self.hand_off_all(hints, known.as_ref(), size).await;
             report.outcome.tried = u32::try_from(entries.len()).unwrap_or(u32::MAX);
-            report.delay_factor = self.config.rebalance_delay_factor;
+            report.delay_factor = self.delay_factor(JobKind::Cleanup);
             all += report.outcome;
             permit.finish(report);
         }

@@ -65,7 +65,7 @@ impl NodeContext {
                         delivered,
                     },
                     bytes,
-                    delay_factor: self.config.rebalance_delay_factor,
+                    delay_factor: self.delay_factor(JobKind::Cleanup),
                     ..StepReport::default()
                 });
                 match read.entries.last() {

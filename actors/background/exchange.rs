@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cartwheel::background::{Paused, RemoteLoad};
+use cartwheel::background::{Paused, RemoteLoad, delay_factor};
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::gc::SliceClocks;
 use cartwheel::key::shard_of;
@@ -35,9 +35,6 @@ use crate::shard::JoinClocks;
 
 /// The timeout of a reply: a page of records from a slow disk takes a second.
 pub(super) const REPLY_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// The largest delay factor of a transfer that restores lost replicas.
-const URGENT_DELAY_FACTOR: u32 = 3;
 
 /// Why an exchange ended early.
 #[derive(Debug, thiserror::Error)]
@@ -225,15 +222,9 @@ impl NodeContext {
         let _ = self.begin(peer, None).await;
     }
 
-    /// A planned rebalance is not urgent. A transfer that restores lost replicas has a higher floor.
     pub(super) fn delay_factor(&self, kind: JobKind) -> u32 {
-        let planned = self.config.rebalance_delay_factor;
-        let is_planned = kind != JobKind::Rebuild && self.shards.ring.read().only_moves();
-        match kind {
-            _ if is_planned => planned,
-            JobKind::Rebuild | JobKind::Rebalance => planned.min(URGENT_DELAY_FACTOR),
-            _ => 1,
-        }
+        let only_moves = self.shards.ring.read().only_moves();
+        delay_factor(kind, only_moves, self.config.rebalance_delay_factor)
     }
 
     /// Stops a transfer to this node at the low disk watermark.

@@ -26,7 +26,7 @@ pub struct ClientLoad {
 
 impl ClientLoad {
     /// The requests since an earlier count.
-    pub(super) fn since(self, earlier: Self) -> Self {
+    pub fn since(self, earlier: Self) -> Self {
         Self {
             answered: self.answered.saturating_sub(earlier.answered),
             slow: self.slow.saturating_sub(earlier.slow),
@@ -36,6 +36,11 @@ impl ClientLoad {
     /// Whether so many requests are slow that background jobs must yield.
     pub(super) fn is_slow(self) -> bool {
         self.slow * REQUESTS_PER_SLOW_ONE > self.answered
+    }
+
+    /// Whether a transfer must back off. Under light load a single slow request would exceed the allowed share.
+    pub fn is_often_slow(self) -> bool {
+        self.slow > 1 && self.is_slow()
     }
 }
 
@@ -139,6 +144,15 @@ mod tests {
         assert_eq!(after(&mut throttle, 1, 1000, 21), HANDOFFS_MAX / 2);
         assert_eq!(after(&mut throttle, 100, 1000, 1000), 1, "never none");
         assert_eq!(after(&mut throttle, 1, 1000, 0), 1 + STEP);
+    }
+
+    #[test]
+    fn a_single_slow_request_makes_no_transfer_back_off() {
+        let backs_off = |(answered, slow)| ClientLoad { answered, slow }.is_often_slow();
+        assert_eq!(
+            [(20, 1), (20, 2), (100, 2)].map(backs_off),
+            [false, true, false]
+        );
     }
 
     #[test]

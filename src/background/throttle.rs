@@ -173,7 +173,7 @@ impl Throttle {
         if is_over {
             let new = requests.since(before);
             self.is_under_load = new.answered >= WINDOW_REQUESTS;
-            self.was_slow = self.is_under_load && new.is_slow();
+            self.was_slow = self.is_under_load && new.is_often_slow();
             self.window = Some((now, requests));
         }
         is_over
