@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use cartwheel::background::ClientLoad;
 use cartwheel::message::client::{JobState, PlanWarning, PlannedLayout};
 use cartwheel_client::{Client, JobKind};
 use indicatif::{DecimalBytes, HumanDuration};
@@ -13,6 +14,7 @@ use crate::output::Format;
 /// The rates at which a node receives data, in bytes per second, as `benches/README.md` has measured them.
 const IDLE_RATE: u64 = 100_000_000;
 const LOADED_RATE: u64 = 20_000_000;
+const FLOOR_RATE: u64 = 8_000_000;
 
 /// A node that answers this many requests within `LOAD_WINDOW` throttles its transfers.
 const LOAD_REQUESTS: u64 = 10;
@@ -30,11 +32,7 @@ pub async fn show_plan(
 ) -> Result<(), Failure> {
     let jobs = client.jobs().await.into_iter().flat_map(|node| node.jobs);
     let rebalance = jobs.into_iter().find(|job| job.kind == JobKind::Rebalance);
-    let rate = if is_under_load(client).await {
-        LOADED_RATE
-    } else {
-        IDLE_RATE
-    };
+    let rate = client_load(client).await.map_or(LOADED_RATE, rate_beside);
     let rate = rebalance
         .as_ref()
         .and_then(|job| job.limit)
@@ -48,13 +46,25 @@ pub async fn show_plan(
     Ok(())
 }
 
-async fn is_under_load(client: &Client) -> bool {
+fn rate_beside(load: ClientLoad) -> u64 {
+    if load.answered < LOAD_REQUESTS {
+        IDLE_RATE
+    } else if load.is_often_slow() {
+        FLOOR_RATE
+    } else {
+        LOADED_RATE
+    }
+}
+
+/// The requests of one node within `LOAD_WINDOW`.
+async fn client_load(client: &Client) -> Option<ClientLoad> {
     let sample = async || {
         let counters = client.counters().await.ok()?;
-        Some((
-            counters.node,
-            counters.coordinators.requests.all().answered(),
-        ))
+        let load = ClientLoad {
+            answered: counters.coordinators.requests.all().answered(),
+            slow: counters.coordinators.slow,
+        };
+        Some((counters.node, load))
     };
     let before = sample().await;
     tokio::time::sleep(LOAD_WINDOW).await;
@@ -63,10 +73,10 @@ async fn is_under_load(client: &Client) -> bool {
         if let Some(((node, before), (same, after))) = before.zip(sample().await)
             && node == same
         {
-            return after >= before + LOAD_REQUESTS;
+            return Some(after.since(before));
         }
     }
-    true
+    None
 }
 
 fn plan_as_text(plan: &PlannedLayout, rate: u64) -> String {
