@@ -14,7 +14,6 @@ use rocksdb::CompactionDecision;
 use rocksdb::compaction_filter::CompactionFilter;
 use rocksdb::compaction_filter_factory::{CompactionFilterContext, CompactionFilterFactory};
 
-use crate::compaction_urgency::Urgency;
 use crate::cpu_yield::CpuYield;
 
 /// A throttled compaction rests this many times as long as it works.
@@ -43,6 +42,15 @@ enum Mode {
     /// A transfer waits for the compaction, so the compaction only yields the CPU.
     Yield,
     FullSpeed,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Urgency {
+    Normal,
+    /// Level 0 waits for a compaction, as is usual during a transfer beside writes.
+    Backlog,
+    /// Writes stall, or the disk is low.
+    Urgent,
 }
 
 impl CompactionThrottle {

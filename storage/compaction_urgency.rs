@@ -5,20 +5,12 @@ use std::time::Duration;
 
 use cartwheel::store::{CommitStats, DiskPressure, StoreStats};
 
+use crate::compaction_throttle::Urgency;
 use crate::disk_watch::DiskWatch;
 use crate::engine::Engine;
 use crate::stats;
 
 const SAMPLE_EVERY: Duration = Duration::from_millis(500);
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Urgency {
-    Normal,
-    /// Level 0 waits for a compaction, as is usual during a transfer beside writes.
-    Backlog,
-    /// Writes stall, or the disk is low.
-    Urgent,
-}
 
 /// Samples the store until the sender of `closed` is dropped.
 pub(crate) fn watch(engine: &Engine, disk: &DiskWatch, closed: &Receiver<()>) {
