@@ -14,7 +14,7 @@ use crate::output::Format;
 /// The rates at which a node receives data, in bytes per second, as `benches/README.md` has measured them.
 const IDLE_RATE: u64 = 100_000_000;
 const LOADED_RATE: u64 = 20_000_000;
-const FLOOR_RATE: u64 = 8_000_000;
+const FLOOR_RATE: u64 = 5_000_000;
 
 /// A node that answers this many requests within `LOAD_WINDOW` throttles its transfers.
 const LOAD_REQUESTS: u64 = 10;
