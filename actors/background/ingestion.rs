@@ -18,13 +18,14 @@ const COMPACTION_POLL: Duration = Duration::from_millis(20);
 impl NodeContext {
     /// Ingestions ignore the write stalls of RocksDB, and clients should not compete with a stream and its compaction.
     pub(super) async fn wait_for_compactions(&self) {
-        while self
-            .store
-            .upgrade()
-            .is_some_and(|store| store.stats().has_backlog())
-        {
+        while self.has_compaction_backlog() {
             tokio::time::sleep(COMPACTION_POLL).await;
         }
+    }
+
+    pub(super) fn has_compaction_backlog(&self) -> bool {
+        let store = self.store.upgrade();
+        store.is_some_and(|store| store.stats().has_backlog())
     }
 
     /// Stores the records whose keys have no local record, durably. Returns their number.

@@ -175,7 +175,7 @@ impl Transfer<'_> {
             self.read_page(source, slice, position).await?;
             let is_last = position.after.is_empty();
             if is_last || position.table.is_full() {
-                self.node.wait_for_compactions().await;
+                self.wait_for_compactions().await;
                 self.check(slice)?;
                 position.stored += u64::from(
                     self.node
@@ -232,6 +232,16 @@ impl Transfer<'_> {
             delay_factor: self.node.delay_factor(self.kind),
         });
         Ok(())
+    }
+
+    /// Names the wait in `cartwheel jobs`, which shows a job without steps as idle.
+    async fn wait_for_compactions(&self) {
+        if self.node.has_compaction_backlog() {
+            let scheduler = &self.node.scheduler;
+            scheduler.set_wait(self.kind, Some("a compaction".to_owned()));
+            self.node.wait_for_compactions().await;
+            scheduler.set_wait(self.kind, None);
+        }
     }
 
     fn check(&self, slice: SliceId) -> Result<(), ExchangeError> {
