@@ -122,7 +122,7 @@ impl CompactionFilter for Step {
         self.bytes += key.len() + value.len();
         if self.bytes >= STEP_BYTES {
             if mode == Mode::Rest {
-                thread::park_timeout((self.began.elapsed() * DELAY_FACTOR).min(REST_MAX));
+                thread::park_timeout(rest_after(self.began.elapsed()));
             }
             (self.began, self.bytes) = (Instant::now(), 0);
             if mode != Mode::Yield {
@@ -136,6 +136,10 @@ impl CompactionFilter for Step {
     fn name(&self) -> &CStr {
         CompactionFilterFactory::name(&self.throttle)
     }
+}
+
+fn rest_after(work: Duration) -> Duration {
+    work.saturating_mul(DELAY_FACTOR).min(REST_MAX)
 }
 
 #[cfg(test)]
@@ -158,6 +162,12 @@ mod tests {
         assert_eq!(modes(true, false), [Rest, FullSpeed, FullSpeed]);
         assert_eq!(modes(false, true), [Yield, Yield, FullSpeed]);
         assert_eq!(modes(true, true), [Rest, Yield, FullSpeed]);
+    }
+
+    #[test]
+    fn a_rest_is_a_multiple_of_the_work_up_to_a_limit() {
+        assert_eq!(rest_after(Duration::from_millis(2)).as_millis(), 14);
+        assert_eq!(rest_after(Duration::MAX), REST_MAX);
     }
 
     #[test]
