@@ -234,7 +234,7 @@ impl Transfer<'_> {
         Ok(())
     }
 
-    /// Names the wait in `cartwheel jobs`, which shows a job without steps as idle.
+    /// Names the wait in `cartwheel jobs`.
     async fn wait_for_compactions(&self) {
         if self.node.has_compaction_backlog() {
             let scheduler = &self.node.scheduler;

@@ -66,15 +66,20 @@ impl TransferActor {
         })
     }
 
-    fn exchange_later(&mut self, context: &mut Context<Self>) {
-        let changed = self.node.shards.ring.changed();
+    /// Like [`Self::task`], and reports the job of the last exchange as idle if that job has ended.
+    fn next_task(&mut self) -> Option<Task> {
         let task = self.task();
         let has_ended =
             |(kind, _): &mut (JobKind, _)| task.as_ref().is_none_or(|task| task.kind != *kind);
         if let Some((kind, _)) = self.last.take_if(has_ended) {
             self.node.scheduler.set_idle(kind);
         }
-        let wait = task.map_or(IDLE_POLL, |task| task.interval);
+        task
+    }
+
+    fn exchange_later(&mut self, context: &mut Context<Self>) {
+        let changed = self.node.shards.ring.changed();
+        let wait = self.next_task().map_or(IDLE_POLL, |task| task.interval);
         let waited = tokio::time::timeout(wait.min(self.node.repair_interval()), changed);
         context.spawn(
             waited
@@ -87,7 +92,7 @@ impl TransferActor {
         // The empty store of a joining node has nothing to copy, and must not wait for a paused rebuild.
         let is_free = self.node.rebuild.is_due() && !self.node.rebuild.has_lost();
         let task = self
-            .task()
+            .next_task()
             .filter(|task| is_free || !self.node.is_paused(task.kind));
         let Some(Task { kind, sources, .. }) = task else {
             return self.exchange_later(context);
@@ -103,7 +108,7 @@ impl TransferActor {
                 .into_actor(self)
                 .map(move |outcome, actor, context| {
                     match outcome {
-                        Ok((_, exchanged)) => actor.exchanged(source, &exchanged, context),
+                        Ok((_, exchanged)) => actor.exchanged(kind, source, &exchanged, context),
                         Err(error) => actor.failed(kind, source, &error),
                     }
                     actor
@@ -116,9 +121,20 @@ impl TransferActor {
         );
     }
 
-    fn exchanged(&mut self, source: NodeId, exchanged: &Exchanged, context: &mut Context<Self>) {
+    fn exchanged(
+        &mut self,
+        kind: JobKind,
+        source: NodeId,
+        exchanged: &Exchanged,
+        context: &mut Context<Self>,
+    ) {
         let (view, rebuild) = (self.node.ring().layout().view(), &self.node.rebuild);
         self.rebalance.exchanged(source, view, exchanged);
+        if kind == JobKind::Rebalance
+            && let Some(cause) = Rebalance::waits_for(source, view, exchanged)
+        {
+            self.node.scheduler.set_wait(kind, Some(cause));
+        }
         rebuild.exchanged(source, exchanged);
         rebuild.note_removed(self.node.members.current().list());
         if exchanged.has_seen_all_slices(view) && rebuild.is_due() {

@@ -132,7 +132,11 @@ impl<W> Scheduler<W> {
     ) {
         if let (Some((kind, began)), Some(report)) = (self.running.remove(&step), report) {
             let (took, limit) = (now.since(began), self.limit(kind));
-            self.jobs[kind as usize].end_step(&report, took, local, limit, now);
+            let job = &mut self.jobs[kind as usize];
+            job.end_step(&report, took, local, limit, now);
+            if is_transfer(kind) {
+                job.waits_for = None;
+            }
         }
     }
 
@@ -140,7 +144,7 @@ impl<W> Scheduler<W> {
         self.jobs[kind as usize].progress = progress;
     }
 
-    /// Sets the reason why a job waits between its steps; `None` if it is idle.
+    /// Sets the reason why a job waits between its steps; `None` if it is idle. A transfer's next step ends the wait.
     pub fn set_wait(&mut self, kind: JobKind, waits_for: Option<String>) {
         self.jobs[kind as usize].waits_for = waits_for;
     }
@@ -209,14 +213,19 @@ impl<W> Scheduler<W> {
             throttled("client requests")
         } else if is_queued {
             throttled("other jobs")
-        } else if is_active {
-            (JobState::Running, None)
-        } else if job.waits_for.is_some() {
+        } else if job.waits_for.is_some() && (is_transfer(kind) || !is_active) {
             (JobState::Waiting, job.waits_for.clone())
+        } else if is_active || is_transfer(kind) && job.progress.total > 0 {
+            // A transfer ingests its tables between steps, and clears its progress when it ends.
+            (JobState::Running, None)
         } else {
             (JobState::Idle, None)
         }
     }
+}
+
+fn is_transfer(kind: JobKind) -> bool {
+    matches!(kind, JobKind::Rebuild | JobKind::Rebalance)
 }
 
 #[cfg(test)]

@@ -54,6 +54,16 @@ impl Rebalance {
         }
     }
 
+    /// For operators: what must happen before an exchange with this peer counts; `None` if the exchange counts.
+    pub fn waits_for(peer: NodeId, view: View, exchanged: &Exchanged) -> Option<String> {
+        let (epoch, phase) = (view.epoch, Phase::Copying);
+        if exchanged.state != RebuildState::Complete {
+            return Some(format!("the rebuild of {peer}"));
+        }
+        let is_outdated = exchanged.view < View { epoch, phase } || !exchanged.knows_all;
+        is_outdated.then(|| format!("gossip with {peer}"))
+    }
+
     /// Notes that an exchange with a peer has failed.
     pub fn failed(&mut self, peer: NodeId, view: View) {
         if view.phase == Phase::Copying {

@@ -3,7 +3,9 @@
 use std::num::NonZeroU64;
 
 use cartwheel::layout::Phase;
-use cartwheel_client::{Client, JobChange, JobDescription, JobKind, JobState};
+use cartwheel::membership::MemberState;
+use cartwheel::message::client::MemberChange;
+use cartwheel_client::{Client, JobChange, JobDescription, JobKind, JobState, NodeId};
 use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, secs};
 
 use crate::cases::slow_exchanges::{self, FILES, fill, join};
@@ -105,6 +107,53 @@ fn a_paused_rebuild_holds_up_no_join() {
         })
         .at(secs(0), Fault::Crash(vec![2]))
         .at(secs(5), Fault::Restart(vec![2]))
+        .run()
+        .assert_clean();
+}
+
+async fn join_beside_paused_rebuilds(cluster: Cluster) -> ClientResult {
+    cluster.until(secs(5)).await;
+    let old = cluster.client_of([1], 4).await;
+    let old = old.unrecorded();
+    fill(old).await?;
+    old.change_jobs(JobKind::Rebuild, JobChange::Pause).await?;
+    cluster.until(secs(22)).await;
+    let (node, state) = (NodeId(4), MemberState::Active);
+    old.change_member(MemberChange { node, state }).await?;
+    old.force_layout().await?;
+    cluster.until(secs(32)).await;
+    let new = cluster.client_of([4], 4).await;
+    let copy = job(new.unrecorded(), JobKind::Rebalance).await?;
+    assert_eq!(copy.state, JobState::Waiting, "{copy:?}");
+    assert!(
+        copy.waits_for
+            .is_some_and(|own| own.starts_with("the rebuild of"))
+    );
+    old.change_jobs(JobKind::Rebuild, JobChange::Resume).await?;
+    cluster.until(secs(55)).await;
+    assert_eq!(
+        job(new.unrecorded(), JobKind::Rebalance).await?.state,
+        JobState::Idle
+    );
+    Ok(())
+}
+
+#[test]
+fn a_rebalance_names_the_rebuild_that_blocks_it() {
+    Simulation::from_seed(1)
+        .named("a join from rebuilding owners")
+        .nodes(3)
+        .joining(1)
+        .configure(|config| {
+            config.ring.partitions = 8;
+            config.gossip.round_ms = 200;
+            config.repair.interval_ms = 1000;
+        })
+        .client("operator", join_beside_paused_rebuilds)
+        .at(secs(14), Fault::Wipe(2))
+        .at(secs(14), Fault::Wipe(3))
+        .at(secs(15), Fault::Restart(vec![2, 3]))
+        .at_most(secs(100))
         .run()
         .assert_clean();
 }

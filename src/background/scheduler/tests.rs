@@ -135,3 +135,31 @@ fn steps_advance_the_progress_and_give_rate_and_eta() {
         JobState::Waiting
     );
 }
+
+#[test]
+fn a_transfer_is_not_idle_between_its_steps() {
+    let state = |kind, total| {
+        let mut scheduler = Scheduler::new(0);
+        step(&mut scheduler, kind, 5000, at(0));
+        scheduler.set_progress(kind, JobProgress { done: 0, total });
+        scheduler.describe(kind, at(60_000)).state
+    };
+    for kind in [Rebuild, Rebalance] {
+        assert_eq!(state(kind, 1000), JobState::Running);
+        assert_eq!(state(kind, 0), JobState::Idle);
+    }
+    assert_eq!(state(JobKind::Scrub, 1000), JobState::Idle);
+}
+
+#[test]
+fn a_transfer_waits_only_until_its_next_step() {
+    let mut scheduler = Scheduler::new(0);
+    step(&mut scheduler, Rebalance, 5000, at(0));
+    scheduler.set_wait(Rebalance, Some("node-2".to_owned()));
+    assert_eq!(
+        scheduler.describe(Rebalance, at(1)).state,
+        JobState::Waiting
+    );
+    step(&mut scheduler, Rebalance, 5000, at(1000));
+    assert_eq!(scheduler.describe(Rebalance, at(9000)).waits_for, None);
+}
