@@ -24,6 +24,57 @@ const SAMPLES_MAX: usize = 16;
 /// The time for the phases of a layout change.
 const PHASES: Duration = Duration::from_secs(1);
 
+/// The time that the throttle's slow start adds under client load (decision 85).
+const SLOW_START: Duration = Duration::from_secs(2);
+
+/// What bounds the rate of a rebalance.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Pace {
+    Idle,
+    Loaded,
+    Floor,
+    Limit(u64),
+}
+
+impl Pace {
+    fn new(load: Option<ClientLoad>, limit: Option<u64>) -> Self {
+        let pace = match load {
+            Some(load) if load.answered < LOAD_REQUESTS => Self::Idle,
+            Some(load) if load.is_often_slow() => Self::Floor,
+            _ => Self::Loaded,
+        };
+        limit
+            .filter(|limit| *limit < pace.rate())
+            .map_or(pace, Self::Limit)
+    }
+
+    fn rate(self) -> u64 {
+        match self {
+            Self::Idle => IDLE_RATE,
+            Self::Loaded => LOADED_RATE,
+            Self::Floor => FLOOR_RATE,
+            Self::Limit(limit) => limit.max(1),
+        }
+    }
+
+    fn time_for(self, bytes: u64) -> Duration {
+        let transfer = Duration::from_millis(bytes.saturating_mul(1000) / self.rate());
+        match self {
+            Self::Loaded => PHASES + transfer + SLOW_START.min(transfer),
+            _ => PHASES + transfer,
+        }
+    }
+
+    fn cause(self) -> &'static str {
+        match self {
+            Self::Idle => "no client load",
+            Self::Loaded => "client load",
+            Self::Floor => "slow requests",
+            Self::Limit(_) => "rate limit",
+        }
+    }
+}
+
 /// Prints a plan, with an estimate for the present client load and rate limit.
 pub async fn show_plan(
     client: &Client,
@@ -32,28 +83,15 @@ pub async fn show_plan(
 ) -> Result<(), Failure> {
     let jobs = client.jobs().await.into_iter().flat_map(|node| node.jobs);
     let rebalance = jobs.into_iter().find(|job| job.kind == JobKind::Rebalance);
-    let rate = client_load(client).await.map_or(LOADED_RATE, rate_beside);
-    let rate = rebalance
-        .as_ref()
-        .and_then(|job| job.limit)
-        .map_or(rate, |limit| limit.min(rate));
-    output::show(format, plan, |plan| plan_as_text(plan, rate))?;
+    let limit = rebalance.as_ref().and_then(|job| job.limit);
+    let pace = Pace::new(client_load(client).await, limit);
+    output::show(format, plan, |plan| plan_as_text(plan, pace))?;
     if rebalance.is_some_and(|job| job.state == JobState::Paused) {
         output::note(
             "The rebalance is paused: no data moves until `cartwheel jobs resume rebalance`.",
         );
     }
     Ok(())
-}
-
-fn rate_beside(load: ClientLoad) -> u64 {
-    if load.answered < LOAD_REQUESTS {
-        IDLE_RATE
-    } else if load.is_often_slow() {
-        FLOOR_RATE
-    } else {
-        LOADED_RATE
-    }
 }
 
 /// The requests of one node within `LOAD_WINDOW`.
@@ -79,7 +117,7 @@ async fn client_load(client: &Client) -> Option<ClientLoad> {
     None
 }
 
-fn plan_as_text(plan: &PlannedLayout, rate: u64) -> String {
+fn plan_as_text(plan: &PlannedLayout, pace: Pace) -> String {
     let PlannedLayout {
         epoch,
         partitions,
@@ -97,21 +135,22 @@ fn plan_as_text(plan: &PlannedLayout, rate: u64) -> String {
              keys are lost"
         ));
     }
-    lines.extend(estimate(plan, rate));
+    lines.extend(estimate(plan, pace));
     lines.push(shares(plan));
     lines.extend(plan.warnings.iter().map(|own| warning(own, plan.n)));
     lines.join("\n")
 }
 
 /// Estimates the duration of a rebalance. Nodes transfer in parallel, so the node that gains the most data is slowest.
-fn estimate(plan: &PlannedLayout, rate: u64) -> Option<String> {
+fn estimate(plan: &PlannedLayout, pace: Pace) -> Option<String> {
     let bytes = |copies: u32| Some(plan.partition_bytes?.saturating_mul(copies.into()));
     let most = bytes(plan.shares.iter().map(|share| share.gained).max()?)?;
-    let time = HumanDuration(PHASES + Duration::from_secs(most / rate.max(1)));
-    let (all, rate) = (DecimalBytes(bytes(plan.moved)?), DecimalBytes(rate));
-    Some(format!(
-        "about {all}, which takes {time} at {rate}/s per node"
-    ))
+    let time = HumanDuration(pace.time_for(most));
+    let (all, rate) = (DecimalBytes(bytes(plan.moved)?), DecimalBytes(pace.rate()));
+    Some(output::wrapped(&format!(
+        "about {all}, which takes {time} at {rate}/s per node ({})",
+        pace.cause()
+    )))
 }
 
 fn shares(plan: &PlannedLayout) -> String {
@@ -144,5 +183,26 @@ fn warning(warning: &PlanWarning, n: u8) -> String {
             "warning: {node} gets {partitions} partitions but its capacity calls for {fair}: even out the capacities \
              of nodes and zones"
         ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_lower_of_client_load_and_rate_limit_sets_the_pace() {
+        let pace = |answered, slow, limit| Pace::new(Some(ClientLoad { answered, slow }), limit);
+        assert_eq!(pace(2, 2, None), Pace::Idle);
+        assert_eq!(pace(100, 1, Some(IDLE_RATE)), Pace::Loaded);
+        assert_eq!(pace(100, 10, None), Pace::Floor);
+        assert_eq!(pace(100, 10, Some(1000)), Pace::Limit(1000));
+    }
+
+    #[test]
+    fn an_estimate_has_the_phases_the_slow_start_and_parts_of_seconds() {
+        assert_eq!(Pace::Idle.time_for(190_000_000).as_millis(), 2900);
+        assert_eq!(Pace::Loaded.time_for(100_000_000).as_secs(), 8);
+        assert_eq!(Pace::Loaded.time_for(0), PHASES);
     }
 }
