@@ -104,10 +104,10 @@ impl Report {
         );
         let reused = (totals.reused_bytes > 0)
             .then(|| format!(", and reused {}", size(totals.reused_bytes)));
-        format!(
+        output::wrapped(&format!(
             "Backup {backup} ({state}): {verb} {records}, {bytes}, in {seconds:.1} s ({rate:.1} MB/s){}.",
             reused.unwrap_or_default()
-        )
+        ))
     }
 }
 
@@ -158,13 +158,13 @@ async fn verify(location: &str, id: Option<&str>, format: Option<Format>) -> Res
     let manifest = repository.finished(id).await?;
     backup::verify(&repository, &manifest, None).await?;
     Ok(output::show(format, &manifest.summary(), |own| {
-        format!(
+        output::wrapped(&format!(
             "Backup {} ({}) is intact: {}, {}.",
             own.backup,
             own.state,
             output::counted(own.files, "file"),
             size(own.size)
-        )
+        ))
     })?)
 }
 
