@@ -68,6 +68,20 @@ async fn assert_absent(client: &Client, r: u8, keys: &[String]) {
     }
 }
 
+/// A write during a backup is restored whole or not at all. Each round put eight keys, and deleted a contested key.
+async fn assert_concurrent_writes(copy: &Client, contested: &[String], rounds: usize) {
+    let (touched, untouched) = contested.split_at(rounds.min(contested.len()));
+    assert_all_found(copy, 3, untouched).await;
+    let put = (0..rounds).flat_map(|round| keys(&format!("during-{round}"), 8));
+    for key in put.chain(touched.iter().cloned()) {
+        let object = copy.bucket("default").get(&key).r(3).await.unwrap();
+        assert!(
+            object.values.iter().all(|own| own.bytes == value_of(&key)),
+            "{key}"
+        );
+    }
+}
+
 /// The files below a folder of a repository, with their contents.
 fn files(repository: &Path, folder: &str) -> BTreeMap<PathBuf, Vec<u8>> {
     let entries = walkdir::WalkDir::new(repository.join(folder))
@@ -110,8 +124,10 @@ async fn a_backup_under_load_with_a_node_down_has_every_acknowledged_write_and_d
     let (before, during) = (Writing::start(&client, 2), client.bucket("default"));
     before.acknowledged_more(200).await;
     let written = [before.stop().await, missed].concat();
+    let mut rounds = 0;
     let load = async {
         for round in 0.. {
+            rounds += 1;
             put_all(&during, &keys(&format!("during-{round}"), 8)).await;
             delete_all(&during, contested.get(round..=round).unwrap_or_default()).await;
         }
@@ -137,6 +153,7 @@ async fn a_backup_under_load_with_a_node_down_has_every_acknowledged_write_and_d
     assert!(copy.cluster().await.unwrap().paused_jobs.is_empty());
     assert_all_found(&copy, 3, &written).await;
     assert_absent(&copy, 3, &deleted).await;
+    assert_concurrent_writes(&copy, &contested, rounds).await;
     delete_all(&copy.bucket("default"), &written[..20]).await;
     assert_absent(&copy, 3, &written[..20]).await;
     assert_all_found(&client, 2, &written[..20]).await;

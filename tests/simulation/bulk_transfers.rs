@@ -17,6 +17,15 @@ fn a_table_replaces_no_newer_write() {
 }
 
 #[test]
+fn exchanges_bring_the_writes_that_the_source_of_a_stream_lacks() {
+    for seed in seeds() {
+        bulk_transfers::from_diverged_owners(seed)
+            .run()
+            .assert_clean();
+    }
+}
+
+#[test]
 fn a_slice_is_dropped_only_after_its_last_copies_are_handed_off() {
     for seed in seeds() {
         bulk_transfers::from_an_owner_with_the_only_copy(seed)

@@ -23,7 +23,7 @@ enum Shown {
 }
 
 /// Each bug, and what shows it soonest.
-const BUGS: [(PlantedBug, Shown); 111] = [
+const BUGS: [(PlantedBug, Shown); 112] = [
     (
         PlantedBug::LoseFoldedIncrements,
         In(cases::data_types::of_a_counter_across_restarts),
@@ -168,6 +168,10 @@ const BUGS: [(PlantedBug, Shown); 111] = [
         In(cases::deletes::that_an_owner_misses),
     ),
     (PlantedBug::JoinTheClockFirst, By(THREE_NODES)),
+    (
+        PlantedBug::JoinTheClockFirst,
+        In(cases::bulk_transfers::from_diverged_owners),
+    ),
     (
         PlantedBug::KeepTheClockOfALost,
         In(cases::clocks::of_an_owner_that_has_lost_a_record),

@@ -90,3 +90,72 @@ pub fn from_an_owner_with_the_only_copy(seed: u64) -> Simulation {
         .at(secs(35), Fault::Mend(links(&[4], &[1, 2, 3])))
         .at_most(secs(90))
 }
+
+/// Each owner acknowledges ten files that the other owner lacks, so the stream from either owner is incomplete.
+async fn join_diverged_owners(cluster: Cluster) -> ClientResult {
+    cluster.until(secs(3)).await;
+    let client = cluster.client_of([1], 4).await;
+    let client = client.unrecorded();
+    fill(client).await?;
+    for kind in [JobKind::Repair, JobKind::Hints] {
+        client.change_jobs(kind, JobChange::Pause).await?;
+    }
+    cluster.until(secs(12)).await;
+    put_alone(&cluster, 1).await?;
+    cluster.until(secs(24)).await;
+    put_alone(&cluster, 2).await?;
+    cluster.until(secs(36)).await;
+    let (node, state) = (NodeId(3), MemberState::Active);
+    client.change_member(MemberChange { node, state }).await?;
+    client.force_layout().await?;
+    until_phase(&cluster, client, Phase::Stable).await?;
+    cluster.sleep(secs(2)).await;
+    let joiner = cluster.client_of([3], 4).await;
+    for key in [1, 2].into_iter().flat_map(files_of) {
+        if joiner
+            .unrecorded()
+            .bucket("files")
+            .get(key)
+            .r(1)
+            .await?
+            .is_absent()
+        {
+            cluster.fail("the joiner lacks a write that its stream did not have");
+        }
+    }
+    for kind in [JobKind::Repair, JobKind::Hints] {
+        client.change_jobs(kind, JobChange::Resume).await?;
+    }
+    Ok(())
+}
+
+fn files_of(node: u64) -> impl Iterator<Item = String> {
+    (0..10).map(move |file| format!("{node}-{file}"))
+}
+
+async fn put_alone(cluster: &Cluster, node: u64) -> ClientResult {
+    let client = cluster.client_of([node], 4).await;
+    for key in files_of(node) {
+        client
+            .unrecorded()
+            .bucket("files")
+            .put(key, "new")
+            .w(1)
+            .await?;
+    }
+    Ok(())
+}
+
+pub fn from_diverged_owners(seed: u64) -> Simulation {
+    Simulation::from_seed(seed)
+        .named("a stream from diverged owners")
+        .nodes(2)
+        .joining(1)
+        .configure(|config| config.ring.partitions = 1)
+        .client("operator", join_diverged_owners)
+        .at(secs(10), Fault::Crash(vec![2]))
+        .at(secs(20), Fault::Crash(vec![1]))
+        .at(secs(21), Fault::Restart(vec![2]))
+        .at(secs(32), Fault::Restart(vec![1]))
+        .at_most(secs(90))
+}
