@@ -14,6 +14,9 @@ use crate::command::{Ended, program, run};
 use crate::secure::{PASSWORD, Secure, eventually};
 use crate::writer::{Writing, assert_all_found, value_of};
 
+/// The most keys that are deleted during a backup. As many others stay, however long the backup takes.
+const DELETED_DURING: usize = 200;
+
 /// Starts a node that runs no anti-entropy by itself.
 fn start_node(cluster: &mut Cluster, node: u16, partitions: u32) {
     let partitions = format!("ring.partitions={partitions}");
@@ -68,9 +71,18 @@ async fn assert_absent(client: &Client, r: u8, keys: &[String]) {
     }
 }
 
-/// A write during a backup is restored whole or not at all. Each round put eight keys, and deleted a contested key.
+/// Each round puts eight keys, and deletes one key. `rounds` counts the rounds that have begun.
+async fn write_forever(bucket: &Bucket, deleted: &[String], rounds: &mut usize) {
+    for round in 0.. {
+        *rounds += 1;
+        put_all(bucket, &keys(&format!("during-{round}"), 8)).await;
+        delete_all(bucket, deleted.get(round..=round).unwrap_or_default()).await;
+    }
+}
+
+/// A write during a backup is restored whole or not at all.
 async fn assert_concurrent_writes(copy: &Client, contested: &[String], rounds: usize) {
-    let (touched, untouched) = contested.split_at(rounds.min(contested.len()));
+    let (touched, untouched) = contested.split_at(rounds.min(DELETED_DURING));
     assert_all_found(copy, 3, untouched).await;
     let put = (0..rounds).flat_map(|round| keys(&format!("during-{round}"), 8));
     for key in put.chain(touched.iter().cloned()) {
@@ -103,7 +115,7 @@ async fn a_backup_under_load_with_a_node_down_has_every_acknowledged_write_and_d
     let (deleted, missed, contested) = (
         keys("deleted", 100),
         keys("missed", 100),
-        keys("contested", 200),
+        keys("contested", 2 * DELETED_DURING),
     );
     let first = original.client_of(1).await.bucket("default");
     put_all(&first, &[&deleted[..], &contested].concat()).await;
@@ -125,13 +137,7 @@ async fn a_backup_under_load_with_a_node_down_has_every_acknowledged_write_and_d
     before.acknowledged_more(200).await;
     let written = [before.stop().await, missed].concat();
     let mut rounds = 0;
-    let load = async {
-        for round in 0.. {
-            rounds += 1;
-            put_all(&during, &keys(&format!("during-{round}"), 8)).await;
-            delete_all(&during, contested.get(round..=round).unwrap_or_default()).await;
-        }
-    };
+    let load = write_forever(&during, &contested[..DELETED_DURING], &mut rounds);
     let words = ["backup", target];
     let report = tokio::select! {
         biased;
