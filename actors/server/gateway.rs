@@ -51,6 +51,11 @@ impl Gateway {
         self.services.cluster_clock.now()
     }
 
+    /// The timeout of a request whose `timeout_ms` is zero.
+    pub fn default_timeout(&self) -> Duration {
+        self.services.shards.time_limit(0)
+    }
+
     /// The policy of a bucket. A node that lacks the bucket asks its peers before it returns `UnknownBucket`, or
     /// `NotServing` after `timeout_ms` (zero is the node's default).
     pub async fn bucket(&self, name: &str, timeout_ms: u32) -> Result<Arc<Bucket>, RequestError> {

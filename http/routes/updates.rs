@@ -13,6 +13,7 @@ use serde::Deserialize;
 use super::conditions::{IF_MATCH, IF_NONE_MATCH};
 use super::keys::KEY_PATH;
 use super::options::KeyQuery;
+use super::timeout::Timeout;
 use super::values::JsonKey;
 use super::writes::{IDEMPOTENCY_KEY, check_headers, given_id, issue, write};
 use crate::body::Response;
@@ -69,8 +70,10 @@ async fn post(mut call: Call<'_>) -> Result<Response, Problem> {
     let (update, value) = operation
         .map_err(|problem| problem.with_hint(hint))?
         .update_and_value()?;
+    let mut timeout = Timeout::new(query.timeout_ms, call.gateway.default_timeout());
     // The stamp must not be older than a bucket that the node has just learned of.
-    call.gateway.bucket(&call.bucket, query.timeout_ms).await?;
+    let bucket = timeout.spend(|ms| call.gateway.bucket(&call.bucket, ms));
+    bucket.await?;
     let (given, is_increment) = (given_id(&call)?, matches!(update, Update::Increment(_)));
     if is_increment && given.is_some() {
         return Err(Problem::bad_request(
@@ -91,14 +94,7 @@ async fn post(mut call: Call<'_>) -> Result<Response, Problem> {
         update: Some(update),
     };
     put.request = given.map_or(put.request, |given| write_id::of_put(given, &put));
-    match write(
-        &call,
-        KeyRequest::Put(put),
-        given.is_some(),
-        query.timeout_ms,
-    )
-    .await
-    {
+    match write(&call, KeyRequest::Put(put), given.is_some(), timeout).await {
         Err(problem) if is_increment && problem.is_in_doubt() => Ok(without_retry(problem)),
         outcome => outcome,
     }

@@ -15,6 +15,7 @@ use xxhash_rust::xxh3::xxh3_128_with_seed;
 use super::conditions::{condition_and_context, described};
 use super::keys::KEY_PATH;
 use super::options::{CONTEXT, KeyQuery, TIME, time_of, with_context};
+use super::timeout::Timeout;
 use crate::body::Response;
 use crate::call::Call;
 use crate::problem::Problem;
@@ -67,7 +68,8 @@ async fn put(mut call: Call<'_>) -> Result<Response, Problem> {
         })
     };
     let (condition, context) = condition_and_context(&call)?;
-    check_time(&call, condition, query.timeout_ms).await?;
+    let mut timeout = Timeout::new(query.timeout_ms, call.gateway.default_timeout());
+    check_time(&call, condition, &mut timeout).await?;
     let mut put = Put {
         bucket: call.bucket.clone(),
         key: query.key(&call)?,
@@ -83,20 +85,15 @@ async fn put(mut call: Call<'_>) -> Result<Response, Problem> {
     };
     let given = given_id(&call)?;
     put.request = given.map_or(put.request, |given| write_id::of_put(given, &put));
-    write(
-        &call,
-        KeyRequest::Put(put),
-        given.is_some(),
-        query.timeout_ms,
-    )
-    .await
+    write(&call, KeyRequest::Put(put), given.is_some(), timeout).await
 }
 
 async fn delete(call: Call<'_>) -> Result<Response, Problem> {
     check_headers(&call)?;
     let query: KeyQuery = call.query()?;
     let (condition, context) = condition_and_context(&call)?;
-    check_time(&call, condition, query.timeout_ms).await?;
+    let mut timeout = Timeout::new(query.timeout_ms, call.gateway.default_timeout());
+    check_time(&call, condition, &mut timeout).await?;
     let mut delete = Delete {
         bucket: call.bucket.clone(),
         key: query.key(&call)?,
@@ -108,13 +105,7 @@ async fn delete(call: Call<'_>) -> Result<Response, Problem> {
     };
     let given = given_id(&call)?;
     delete.request = given.map_or(delete.request, |given| write_id::of_delete(given, &delete));
-    write(
-        &call,
-        KeyRequest::Delete(delete),
-        given.is_some(),
-        query.timeout_ms,
-    )
-    .await
+    write(&call, KeyRequest::Delete(delete), given.is_some(), timeout).await
 }
 
 /// Refuses headers that would change the meaning of a write if they were ignored.
@@ -137,15 +128,11 @@ pub fn check_headers(call: &Call<'_>) -> Result<(), Problem> {
 async fn check_time(
     call: &Call<'_>,
     condition: Option<Condition>,
-    timeout_ms: u32,
+    timeout: &mut Timeout,
 ) -> Result<(), Problem> {
     // Every write waits for this lookup, so that its stamp is not older than a bucket that the node has just learned of.
-    let is_lww = call
-        .gateway
-        .bucket(&call.bucket, timeout_ms)
-        .await?
-        .conflict
-        == ConflictRule::Lww;
+    let bucket = timeout.spend(|ms| call.gateway.bucket(&call.bucket, ms));
+    let is_lww = bucket.await?.conflict == ConflictRule::Lww;
     if !is_lww || condition == Some(Condition::Unchanged) || call.head.headers.contains_key(TIME) {
         return Ok(());
     }
@@ -183,9 +170,9 @@ pub async fn write(
     call: &Call<'_>,
     mut request: KeyRequest,
     repeated: bool,
-    timeout_ms: u32,
+    mut timeout: Timeout,
 ) -> Result<Response, Problem> {
-    let reply = match send(call, &request, repeated, timeout_ms).await? {
+    let reply = match send(call, &request, repeated, &mut timeout).await? {
         Err(error) if time_of(call)?.is_some() => return Err(of_client_stamp(error)),
         // The bucket was created or truncated after the write arrived. Only the client knows whether it has repeated
         // the write through another node meanwhile, so the node must not stamp the write again.
@@ -200,7 +187,7 @@ pub async fn write(
         }
         Err(RequestError::Outranked { context, .. }) => {
             make_final(&mut request, context);
-            let sent = send(call, &request, true, timeout_ms).await;
+            let sent = send(call, &request, true, &mut timeout).await;
             sent.and_then(|outcome| Ok(outcome?))
                 .map_err(Problem::in_doubt)?
         }
@@ -223,7 +210,7 @@ async fn send(
     call: &Call<'_>,
     request: &KeyRequest,
     repeated: bool,
-    timeout_ms: u32,
+    timeout: &mut Timeout,
 ) -> Result<Result<ClientReply, RequestError>, Problem> {
     if call.socket.is_closed() {
         return Err(Problem::new(
@@ -232,10 +219,9 @@ async fn send(
             "the client has closed the connection: keep it open until the response",
         ));
     }
-    Ok(call
-        .gateway
-        .request(&call.caller, request.clone(), repeated, timeout_ms)
-        .await)
+    let (gateway, request) = (&call.gateway, request.clone());
+    let round = |ms| gateway.request(&call.caller, request, repeated, ms);
+    Ok(timeout.spend(round).await)
 }
 
 /// The error of a write that the client has stamped. Only the client may stamp it again, so a plain retry is futile.
