@@ -32,6 +32,8 @@ const SLOW_START: Duration = Duration::from_secs(2);
 enum Pace {
     Idle,
     Loaded,
+    /// The client load could not be sampled.
+    Unknown,
     Floor,
     Limit(u64),
 }
@@ -41,7 +43,8 @@ impl Pace {
         let pace = match load {
             Some(load) if load.answered < LOAD_REQUESTS => Self::Idle,
             Some(load) if load.is_often_slow() => Self::Floor,
-            _ => Self::Loaded,
+            Some(_) => Self::Loaded,
+            None => Self::Unknown,
         };
         limit
             .filter(|limit| *limit < pace.rate())
@@ -51,7 +54,7 @@ impl Pace {
     fn rate(self) -> u64 {
         match self {
             Self::Idle => IDLE_RATE,
-            Self::Loaded => LOADED_RATE,
+            Self::Loaded | Self::Unknown => LOADED_RATE,
             Self::Floor => FLOOR_RATE,
             Self::Limit(limit) => limit.max(1),
         }
@@ -60,7 +63,7 @@ impl Pace {
     fn time_for(self, bytes: u64) -> Duration {
         let transfer = Duration::from_millis(bytes.saturating_mul(1000) / self.rate());
         match self {
-            Self::Loaded => PHASES + transfer + SLOW_START.min(transfer),
+            Self::Loaded | Self::Unknown => PHASES + transfer + SLOW_START.min(transfer),
             _ => PHASES + transfer,
         }
     }
@@ -69,6 +72,7 @@ impl Pace {
         match self {
             Self::Idle => "no client load",
             Self::Loaded => "client load",
+            Self::Unknown => "unknown client load",
             Self::Floor => "slow requests",
             Self::Limit(_) => "rate limit",
         }
@@ -197,6 +201,7 @@ mod tests {
         assert_eq!(pace(100, 1, Some(IDLE_RATE)), Pace::Loaded);
         assert_eq!(pace(100, 10, None), Pace::Floor);
         assert_eq!(pace(100, 10, Some(1000)), Pace::Limit(1000));
+        assert_eq!(Pace::new(None, None), Pace::Unknown);
     }
 
     #[test]

@@ -25,13 +25,13 @@ pub async fn settled(client: &Client, epoch: u64) -> Result<(), Failure> {
     loop {
         let cluster = patiently(async || Ok(client.cluster().await?)).await?;
         if has_ended(&cluster, end) {
-            output::note(&progress(&cluster));
+            output::note(&output::wrapped(&progress(&cluster)));
             return check_not_cancelled(client, epoch).await;
         }
         // Each reply may come from a different node, and some nodes still report an older phase.
         let is_news = cluster.view.epoch >= epoch && Some(cluster.view) > shown;
         if is_news && cluster.view < end || since.elapsed() >= REPEAT_EVERY {
-            output::note(&progress(&cluster));
+            output::note(&output::wrapped(&progress(&cluster)));
             (shown, since) = (shown.max(Some(cluster.view)), Instant::now());
         }
         tokio::time::sleep(LOOK_EVERY).await;
