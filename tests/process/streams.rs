@@ -1,5 +1,7 @@
-//! A join whose streams meet a flipped byte, kills of both ends, a full disk and a cancel.
+//! The streams of a join and of a rebuild: their faults, their progress and their tables.
 
+use std::fs;
+use std::process::Stdio;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -9,12 +11,12 @@ use cartwheel::message::client::JobDescription;
 use cartwheel_client::{Client, JobChange, JobKind};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::cluster::Cluster;
-use crate::command::run;
+use crate::command::{program, run};
 
 const PATIENCE: Duration = Duration::from_secs(120);
 
@@ -26,6 +28,14 @@ fn content(file: u64) -> Vec<u8> {
     let mut block = [0; FILE_BYTES / 32];
     StdRng::seed_from_u64(file).fill_bytes(&mut block);
     block.repeat(32)
+}
+
+async fn fill(client: &Client) {
+    let files = client.bucket("default");
+    for file in 0..FILES {
+        let put = files.put(file.to_string(), content(file));
+        put.w(3).await.unwrap();
+    }
 }
 
 async fn until(what: &str, holds: impl AsyncFn() -> bool) {
@@ -94,7 +104,7 @@ async fn command(cluster: &Cluster, words: &str) {
     run(&words).await.ok();
 }
 
-async fn join(cluster: &Cluster, client: &Client) {
+async fn stage_join(cluster: &Cluster, client: &Client) {
     until("node 4 is known", async || {
         client
             .cluster()
@@ -103,6 +113,10 @@ async fn join(cluster: &Cluster, client: &Client) {
     })
     .await;
     command(cluster, "cluster join 4").await;
+}
+
+async fn join(cluster: &Cluster, client: &Client) {
+    stage_join(cluster, client).await;
     until("the layout is committed", async || {
         client.commit_layout().await.is_ok()
     })
@@ -123,14 +137,7 @@ async fn until_stable(client: &Client) {
 async fn a_join_survives_a_flipped_byte_kills_of_both_ends_a_full_disk_and_a_cancel() {
     let (mut cluster, has_flipped) = (Cluster::start().await, Arc::new(AtomicBool::new(false)));
     let client = cluster.client_of(3).await;
-    let files = client.bucket("default");
-    for file in 0..FILES {
-        files
-            .put(file.to_string(), content(file))
-            .w(3)
-            .await
-            .unwrap();
-    }
+    fill(&client).await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let public = format!("node.bridge={}", listener.local_addr().unwrap());
     let own = format!("listen.bridge={}", cluster.bridge(1));
@@ -184,4 +191,76 @@ async fn a_join_survives_a_flipped_byte_kills_of_both_ends_a_full_disk_and_a_can
             "file {file}"
         );
     }
+}
+
+#[tokio::test]
+async fn a_waiting_commit_shows_the_rate_and_the_eta() {
+    let mut cluster = Cluster::start().await;
+    let client = cluster.client_of(3).await;
+    fill(&client).await;
+    command(&cluster, "jobs throttle rebalance 500kB").await;
+    cluster.start_new_node(None);
+    cluster.serves(4).await;
+    stage_join(&cluster, &client).await;
+
+    // A commit is refused until all members know the new node.
+    until("a commit prints an ETA", async || {
+        let line = timeout(PATIENCE, first_eta(&cluster)).await.unwrap();
+        line.inspect(|line| {
+            let (percent, rest) = line.split_once("% transferred, ").unwrap();
+            let rate: f64 = rest.split_once(" MB/s").unwrap().0.parse().unwrap();
+            assert!(percent.parse::<u8>().unwrap() < 100, "{line}");
+            assert!((0.1..5.0).contains(&rate), "{line}");
+        })
+        .is_some()
+    })
+    .await;
+}
+
+async fn first_eta(cluster: &Cluster) -> Option<String> {
+    let mut commit = program();
+    commit.args([
+        "cluster",
+        "commit",
+        "--wait",
+        "--endpoint",
+        &cluster.endpoint(3),
+    ]);
+    let mut commit = commit.stderr(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(commit.stderr.take().unwrap()).lines();
+    loop {
+        let line = lines.next_line().await.unwrap()?;
+        if line.contains(", ETA ") {
+            return Some(line);
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_rebuild_ingests_its_slices_as_tables() {
+    let mut cluster = Cluster::start().await;
+    fill(&cluster.client_of(1).await).await;
+    // On a busy machine the offers may time out, and the exchange then merges the records into a few tables.
+    for _ in 0..3 {
+        if tables_after_rebuild(&mut cluster).await > FILES / 3 {
+            return;
+        }
+    }
+    panic!("no rebuild has ingested its slices");
+}
+
+async fn tables_after_rebuild(cluster: &mut Cluster) -> u64 {
+    cluster.kill(3).await;
+    fs::remove_dir_all(cluster.data_dir(3)).unwrap();
+    cluster.start_node(3);
+    cluster.serves(3).await;
+    let client = cluster.client_of(3).await;
+    until("the rebuild ends", async || {
+        client.repair().await.is_ok_and(|own| !own.is_rebuilding)
+    })
+    .await;
+
+    let files = fs::read_dir(cluster.data_dir(3)).unwrap().flatten();
+    let tables = files.filter(|file| file.path().extension().is_some_and(|own| own == "sst"));
+    tables.count() as u64
 }
