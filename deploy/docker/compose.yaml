@@ -15,7 +15,7 @@ x-node: &node
   # The node sizes its caches by this limit.
   mem_limit: 1g
   ulimits:
-    nofile: 65536
+    nofile: 262144
   # A decommissioned node exits with 0, and stays stopped.
   restart: on-failure
   stop_grace_period: 2m

@@ -40,11 +40,12 @@ const OTHER_FILES: u64 = 64;
 /// An event loop needs three file descriptors: for polling, for wake-ups, and for a timer.
 const FILES_PER_SHARD: u64 = 3;
 
-/// The fewest files that the store gets: enough for a few gigabytes of data and one compaction.
+/// The fewest files that the store gets: enough for half a gigabyte of data and one compaction.
 const STORE_FILES_MIN: u64 = 128;
 
-/// Enough files of 64 MiB for a terabyte of data. With this many descriptors, the store keeps all its files open.
-pub const STORE_FILES_AMPLE: u64 = 16 * 1024;
+/// Enough for a terabyte in tables of 8 MiB, as a transfer writes them. With this many descriptors, the store keeps all
+/// its files open.
+pub const STORE_FILES_AMPLE: u64 = 128 * 1024;
 
 impl FileNeeds {
     /// The open-file limit that is enough for all connections and the store.
@@ -124,6 +125,12 @@ mod tests {
         let budget = NEEDS.divide(1024).unwrap();
         assert!(budget.connections > 400, "{budget:?}");
         assert_eq!(budget.store_files_max(), Some(256));
+    }
+
+    #[test]
+    fn a_store_that_could_not_open_all_tables_of_a_transfer_of_500_gigabytes_has_a_limit() {
+        let budget = NEEDS.divide(500 * 1024 / 8).unwrap();
+        assert!(budget.store_files_max().is_some(), "{budget:?}");
     }
 
     #[test]

@@ -13,6 +13,9 @@ use cartwheel_storage::{holds_store, is_open};
 use crate::failure::Failure;
 use crate::node::NodeStore;
 
+/// A salvage scans the tables in order, and must fit the usual limit of 1024 open files.
+const OPEN_FILES_MAX: Option<u32> = Some(256);
+
 /// The number of records read at a time, which is also the number of keys in flight.
 const PAGE: usize = 32;
 
@@ -41,7 +44,7 @@ impl<'a> LostStore<'a> {
                 "its node is running: only a stopped node can be salvaged",
             ));
         }
-        let store = NodeStore::open(config, memory, &[], None, accept_lost_writes)?;
+        let store = NodeStore::open(config, memory, &[], OPEN_FILES_MAX, accept_lost_writes)?;
         Ok(Self { store, path })
     }
 
