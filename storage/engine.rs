@@ -24,7 +24,7 @@ use crate::ingestion::StagedFile;
 use crate::journal::Journal;
 use crate::packs::{self, PACKED, pack_of};
 use crate::synced_mark::{BEYOND_ALL, SyncedMark};
-use crate::{OpenError, commit_number, dropped, log_check, tuning};
+use crate::{OpenError, commit_number, dropped, log_check, table_check, tuning};
 
 /// The most bytes that RocksDB adds to a change in a batch, the batch's header included.
 const ENTRY_OVERHEAD: usize = 24;
@@ -76,6 +76,7 @@ impl Engine {
         }
         let (mark, synced) = SyncedMark::open(path).map_err(io)?;
         let db = database(path, resources, extensions, &throttle, true)?;
+        table_check::check(&db, path)?;
         let found = db.latest_sequence_number();
         let lost = synced.filter(|synced| *synced > found);
         let lost = lost.map(|synced| loss_of(path, synced, found));

@@ -39,6 +39,7 @@ mod rocks_store;
 mod staging;
 mod stats;
 mod synced_mark;
+mod table_check;
 mod table_compression;
 mod tuning;
 

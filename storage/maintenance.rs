@@ -3,15 +3,16 @@
 use cartwheel::store::{Family, StoreError, StoreOperation};
 use rocksdb::FlushOptions;
 use rocksdb::properties::{
-    BACKGROUND_ERRORS, NUM_DELETES_ACTIVE_MEM_TABLE, NUM_DELETES_IMM_MEM_TABLES,
-    NUM_ENTRIES_ACTIVE_MEM_TABLE, NUM_ENTRIES_IMM_MEM_TABLES, NUM_RUNNING_COMPACTIONS,
+    AGGREGATED_TABLE_PROPERTIES, BACKGROUND_ERRORS, NUM_DELETES_ACTIVE_MEM_TABLE,
+    NUM_DELETES_IMM_MEM_TABLES, NUM_ENTRIES_ACTIVE_MEM_TABLE, NUM_ENTRIES_IMM_MEM_TABLES,
+    NUM_RUNNING_COMPACTIONS,
 };
 
 use crate::engine::{Engine, Entries, failed};
 use crate::tuning;
 
 impl Engine {
-    /// Counts the entries from RocksDB's statistics, without reading a table.
+    /// Counts the entries from RocksDB's statistics, without reading a record.
     pub(crate) fn count_entries(&self) -> Result<Entries, StoreError> {
         let unread = |error| failed(StoreOperation::Read, error);
         let handle = self.handle(Family::Objects, StoreOperation::Read)?;
@@ -21,17 +22,31 @@ impl Engine {
                 .map(Option::unwrap_or_default)
                 .map_err(unread)
         };
-        let mut entries = Entries {
+        let unflushed = Entries {
             all: in_memory(NUM_ENTRIES_ACTIVE_MEM_TABLE)? + in_memory(NUM_ENTRIES_IMM_MEM_TABLES)?,
             removals: in_memory(NUM_DELETES_ACTIVE_MEM_TABLE)?
                 + in_memory(NUM_DELETES_IMM_MEM_TABLES)?,
         };
+        let (mut entries, mut is_partial) = (unflushed, false);
         let tables = self.db.live_files().map_err(unread)?.into_iter();
         for table in tables.filter(|table| table.column_family_name == Family::Objects.name()) {
             entries.all += table.num_entries;
             entries.removals += table.num_deletions;
+            is_partial |= table.num_entries == 0;
         }
-        Ok(entries)
+        if !is_partial || !entries.has_many_removals() {
+            return Ok(entries);
+        }
+        // Under a limit of open files, RocksDB has the counts of only some tables in memory. The exact sum may have to
+        // open all tables, which is still far cheaper than a needless compaction.
+        let sums = self
+            .db
+            .property_value_cf(handle, AGGREGATED_TABLE_PROPERTIES);
+        let sums = sums.map_err(unread)?.unwrap_or_default();
+        Ok(Entries {
+            all: unflushed.all + sum_in(&sums, "# entries="),
+            removals: unflushed.removals + sum_in(&sums, "# deletions="),
+        })
     }
 
     /// Flushes and compacts the node's column families, which also frees the log. Writes continue meanwhile. Returns
@@ -83,4 +98,11 @@ impl Engine {
                 records.valid()
             })
     }
+}
+
+/// A number from RocksDB's text of table properties, which has the form `# entries=3; # deletions=1; …`.
+fn sum_in(properties: &str, name: &str) -> u64 {
+    let mut properties = properties.split("; ");
+    let sum = properties.find_map(|property| property.strip_prefix(name)?.parse().ok());
+    sum.unwrap_or_default()
 }

@@ -78,6 +78,13 @@ pub enum OpenError {
         /// The position of the damaged record.
         at: u64,
     },
+    /// A table is missing, in which case `found` is zero, or has another length than the manifest records.
+    #[error("{} is missing or damaged: {found} of its {expected} bytes are there", path.display())]
+    DamagedTable {
+        path: PathBuf,
+        expected: u64,
+        found: u64,
+    },
     /// The log is damaged before its end: writes that were synced, and may have been acknowledged, are
     /// lost.
     #[error(
@@ -113,7 +120,8 @@ impl OpenError {
             Self::Failed { source, .. } => source.is_damage(),
             Self::DamagedIdentity { .. }
             | Self::DamagedSettings { .. }
-            | Self::DamagedManifest { .. } => true,
+            | Self::DamagedManifest { .. }
+            | Self::DamagedTable { .. } => true,
             _ => false,
         }
     }

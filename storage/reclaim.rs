@@ -126,7 +126,7 @@ fn attempt(mark: &Path, compact: impl FnOnce() -> bool) -> io::Result<()> {
 }
 
 impl Entries {
-    fn has_many_removals(self) -> bool {
+    pub(crate) fn has_many_removals(self) -> bool {
         self.removals > 0 && self.removals * ENTRIES_PER_REMOVAL >= self.all
     }
 }
