@@ -1,12 +1,12 @@
-//! Throttles the compactions that reclaim disk space (decision 83), and those of ingested tables (decision 84).
+//! Throttles the compactions that reclaim disk space (decision 83), and those of transfers (decisions 84 and 86).
 //!
 //! The rate limiter of RocksDB is fixed at the opening, and would slow the compactions that writes wait for. So the
 //! throttle is a compaction filter that keeps every record, and rests on the thread of the compaction.
 
 use std::ffi::CStr;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -25,6 +25,14 @@ const STEP_BYTES: usize = 128 * 1024;
 /// Closing the store waits for the rest to end.
 const REST_MAX: Duration = Duration::from_millis(500);
 
+/// The tables in level 0 that make a backlog. The count is of all column families, each of which may rest below its own
+/// compaction trigger.
+const BACKLOG_TABLES: u64 = 26;
+
+/// The leftover tables of a transfer make no backlog until level 0 has grown by this many: clients then write faster
+/// than a throttled compaction could follow.
+const BACKLOG_NEW_TABLES: u64 = 4;
+
 #[derive(Clone, Default)]
 pub(crate) struct CompactionThrottle(Arc<State>);
 
@@ -32,6 +40,8 @@ pub(crate) struct CompactionThrottle(Arc<State>);
 struct State {
     is_reclaiming: AtomicBool,
     is_ingesting: AtomicBool,
+    /// The fewest tables that level 0 has had since a transfer ended; zero while no transfer has left tables.
+    leftover_tables: AtomicU64,
     has_backlog: AtomicBool,
     is_urgent: AtomicBool,
 }
@@ -63,9 +73,28 @@ impl CompactionThrottle {
         self.0.is_ingesting.store(is_ingesting, Relaxed);
     }
 
+    /// Throttles the compaction of the tables that a transfer has left in level 0, for which nothing waits.
+    pub(crate) fn set_leftover_tables(&self, tables: u64) {
+        self.0.leftover_tables.store(tables, Relaxed);
+    }
+
+    /// Follows level 0 as it shrinks, so that the tables of clients never count as leftover tables.
+    pub(crate) fn observe_level_0(&self, tables: u64) {
+        self.0.leftover_tables.fetch_min(tables, Relaxed);
+    }
+
+    /// The number of tables in level 0 from which a due compaction is a backlog.
+    pub(crate) fn backlog_tables(&self) -> u64 {
+        BACKLOG_TABLES.max(self.0.leftover_tables.load(Relaxed) + BACKLOG_NEW_TABLES)
+    }
+
     /// Whether compactions are throttled, unless they are urgent.
     pub(crate) fn is_active(&self) -> bool {
-        self.0.is_reclaiming.load(Relaxed) || self.0.is_ingesting.load(Relaxed)
+        self.may_rest() || self.0.is_ingesting.load(Relaxed)
+    }
+
+    fn may_rest(&self) -> bool {
+        self.0.is_reclaiming.load(Relaxed) || self.0.leftover_tables.load(Relaxed) > 0
     }
 
     pub(crate) fn set_urgency(&self, urgency: Urgency) {
@@ -78,7 +107,7 @@ impl CompactionThrottle {
     fn mode(&self) -> Mode {
         if self.0.is_urgent.load(Relaxed) {
             Mode::FullSpeed
-        } else if self.0.is_reclaiming.load(Relaxed) && !self.0.has_backlog.load(Relaxed) {
+        } else if self.may_rest() && !self.0.has_backlog.load(Relaxed) {
             Mode::Rest
         } else if self.0.is_ingesting.load(Relaxed) {
             Mode::Yield
@@ -162,6 +191,20 @@ mod tests {
         assert_eq!(modes(true, false), [Rest, FullSpeed, FullSpeed]);
         assert_eq!(modes(false, true), [Yield, Yield, FullSpeed]);
         assert_eq!(modes(true, true), [Rest, Yield, FullSpeed]);
+    }
+
+    #[test]
+    fn the_tables_that_a_transfer_has_left_are_compacted_with_rests_and_are_no_backlog() {
+        let throttle = CompactionThrottle::default();
+        throttle.set_ingesting(true);
+        assert_eq!((throttle.mode(), throttle.backlog_tables()), (Yield, 26));
+        throttle.set_leftover_tables(90);
+        assert_eq!((throttle.mode(), throttle.backlog_tables()), (Rest, 94));
+        throttle.set_urgency(Urgency::Backlog);
+        assert_eq!(throttle.mode(), Yield);
+        throttle.observe_level_0(3);
+        throttle.observe_level_0(50);
+        assert_eq!(throttle.backlog_tables(), 26);
     }
 
     #[test]

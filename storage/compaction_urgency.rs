@@ -3,7 +3,7 @@
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 
-use cartwheel::store::{CommitStats, DiskPressure, StoreStats};
+use cartwheel::store::DiskPressure;
 
 use crate::compaction_throttle::Urgency;
 use crate::disk_watch::DiskWatch;
@@ -15,10 +15,9 @@ const SAMPLE_EVERY: Duration = Duration::from_millis(500);
 /// Samples the store until the sender of `closed` is dropped.
 pub(crate) fn watch(engine: &Engine, disk: &DiskWatch, closed: &Receiver<()>) {
     let sample = || {
-        urgency(
-            &stats::of(engine, CommitStats::default()),
-            disk.usage().pressure(),
-        )
+        engine.throttle.observe_level_0(stats::tables_in(engine, 0));
+        let (is_stalled, has_backlog) = (stats::is_stalled(engine), stats::has_backlog(engine));
+        urgency(is_stalled, has_backlog, disk.usage().pressure())
     };
     while closed.recv_timeout(SAMPLE_EVERY) == Err(RecvTimeoutError::Timeout) {
         let urgency = engine.throttle.is_active().then(sample);
@@ -29,10 +28,10 @@ pub(crate) fn watch(engine: &Engine, disk: &DiskWatch, closed: &Receiver<()>) {
 }
 
 /// RocksDB runs one compaction at a time, so a throttled compaction delays all others.
-fn urgency(stats: &StoreStats, pressure: DiskPressure) -> Urgency {
-    if stats.is_stalled || pressure >= DiskPressure::Low {
+fn urgency(is_stalled: bool, has_backlog: bool, pressure: DiskPressure) -> Urgency {
+    if is_stalled || pressure >= DiskPressure::Low {
         Urgency::Urgent
-    } else if stats.has_backlog() {
+    } else if has_backlog {
         Urgency::Backlog
     } else {
         Urgency::Normal
@@ -45,20 +44,9 @@ mod tests {
 
     #[test]
     fn a_backlog_a_write_stall_or_a_low_disk_lifts_the_throttle() {
-        let stats = |tables, pending_compaction_bytes, is_stalled| StoreStats {
-            level_files: [tables, 0, 0, 0, 0, 0, 0],
-            pending_compaction_bytes,
-            is_stalled,
-            ..StoreStats::default()
-        };
-        for (stats, pressure, expected) in [
-            (stats(25, 1, false), DiskPressure::Normal, Urgency::Normal),
-            (stats(26, 0, false), DiskPressure::Normal, Urgency::Normal),
-            (stats(26, 1, false), DiskPressure::Normal, Urgency::Backlog),
-            (stats(26, 1, true), DiskPressure::Normal, Urgency::Urgent),
-            (stats(0, 0, false), DiskPressure::Low, Urgency::Urgent),
-        ] {
-            assert_eq!(urgency(&stats, pressure), expected);
-        }
+        assert_eq!(urgency(false, false, DiskPressure::Normal), Urgency::Normal);
+        assert_eq!(urgency(false, true, DiskPressure::Normal), Urgency::Backlog);
+        assert_eq!(urgency(true, true, DiskPressure::Normal), Urgency::Urgent);
+        assert_eq!(urgency(false, false, DiskPressure::Low), Urgency::Urgent);
     }
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 use cartwheel::store::{Family, StoreOperation};
 
 use crate::engine::Engine;
+use crate::stats;
 use crate::tuning::{SLOWING_TABLES, STOPPING_TABLES, WAITING_TABLES};
 
 /// The limits are lowered by one step after this time without an ingestion. A rebalance at its floor ingests its
@@ -26,7 +27,7 @@ const DRAINING_BYTES_MAX: usize = 768 << 20;
 pub(crate) enum Limits {
     Normal,
     Raised,
-    /// The normal trigger, without write stalls for the tables that ingestions have left.
+    /// The normal trigger, without write stalls for the tables that ingestions have left. Their compaction is throttled.
     Draining,
 }
 
@@ -41,9 +42,13 @@ impl Limits {
     }
 
     pub(crate) fn lower(self, engine: &Engine) -> Self {
-        match self {
-            Self::Normal => self,
-            _ => self.change_to(Self::without_ingestions(engine), engine),
+        if self == Self::Normal {
+            return self;
+        }
+        match (self, Self::without_ingestions(engine)) {
+            // A transfer ingests nothing while it waits for a compaction.
+            (Self::Raised, Self::Draining) if stats::has_backlog(engine) => self,
+            (_, lower) => self.change_to(lower, engine),
         }
     }
 
@@ -60,10 +65,15 @@ impl Limits {
     }
 
     fn change_to(self, limits: Self, engine: &Engine) -> Self {
+        if limits == self {
+            return self;
+        }
         engine.throttle.set_ingesting(limits != Self::Normal);
-        if limits != self
-            && let Ok(handle) = engine.handle(Family::Objects, StoreOperation::Write)
-        {
+        engine.throttle.set_leftover_tables(match limits {
+            Self::Draining => stats::tables_in(engine, 0),
+            Self::Normal | Self::Raised => 0,
+        });
+        if let Ok(handle) = engine.handle(Family::Objects, StoreOperation::Write) {
             let [waiting, slowing, stopping] = limits.tables().map(|tables| tables.to_string());
             let options = [
                 ("level0_file_num_compaction_trigger", &*waiting),

@@ -1,7 +1,7 @@
 //! The store handle: opening, reads, submissions, closing.
 
 use std::path::PathBuf;
-use std::sync::mpsc::{SendError, SyncSender, TrySendError, sync_channel};
+use std::sync::mpsc::{SendError, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::thread::{self, JoinHandle};
 use std::{io, mem};
@@ -21,7 +21,7 @@ use crate::health::Health;
 use crate::level_0::Limits;
 use crate::library::Library;
 use crate::readers::{LOADS_TOGETHER, Load, READ_QUEUE_MAX, READERS, Reader, Request, Wanted};
-use crate::staging::{self, STAGED_BYTES_MIN, STAGING_QUEUE_MAX};
+use crate::staging::Staging;
 use crate::tuning::Resources;
 use crate::{OpenError, compaction_urgency, creation, directory, format, ingestion, loss, reclaim};
 
@@ -45,7 +45,7 @@ pub struct OpenOptions {
     pub block_cache_bytes: usize,
     /// The bytes of writes held in memory before a flush.
     pub memtable_bytes: usize,
-    /// The limit of open files; `None` for no limit.
+    /// The limit of open files; `None` for no limit. With more tables than the limit, reads reopen tables.
     pub open_files_max: Option<u32>,
     /// The free bytes below which puts are refused; zero for [`DiskUsage::default_reserve`].
     pub reserve_bytes: u64,
@@ -63,7 +63,7 @@ pub struct RocksStore {
     sinks: RwLock<Sinks>,
     commands: SyncSender<Command>,
     requests: SyncSender<Request>,
-    tables: SyncSender<staging::Request>,
+    staging: Staging,
     threads: Mutex<Vec<JoinHandle<()>>>,
     /// The threads that reclaim and sample disk space, and throttle compactions. Each ends when its sender is dropped.
     background: Mutex<Vec<(SyncSender<()>, JoinHandle<()>)>>,
@@ -132,7 +132,7 @@ impl RocksStore {
         }
         // Ignore a send error: it means that the thread has already ended.
         let _ = self.commands.send(Command::Close);
-        let _ = self.tables.send(None);
+        self.staging.close();
         for _ in 0..READERS {
             let _ = self.requests.send(Request::Close);
         }
@@ -171,10 +171,8 @@ impl RocksStore {
             };
             threads.push(spawn("reader", || reader.run())?);
         }
-        let ((tables, wanted), own) = (sync_channel(STAGING_QUEUE_MAX), Arc::clone(&engine));
-        threads.push(spawn("staging", move || {
-            staging::run(&own, limits, &wanted)
-        })?);
+        let (staging, stage_tables) = Staging::new(Arc::clone(&engine), limits);
+        threads.push(spawn("staging", stage_tables)?);
         let ((open, closed), own) = (sync_channel(0), Arc::clone(&engine));
         let reclaiming = spawn("reclaim", move || reclaim::run(&own, partitions, &closed))?;
         let ((watches, ended), watch) = (sync_channel(0), Arc::clone(&disk));
@@ -196,7 +194,7 @@ impl RocksStore {
             sinks: RwLock::default(),
             commands,
             requests,
-            tables,
+            staging,
             threads: Mutex::new(threads),
             commit_stats,
             identity,
@@ -262,16 +260,7 @@ impl ReplicaStore for RocksStore {
     }
 
     fn stage(&self, table: Table, staged: Box<dyn FnOnce(Table) + Send>) {
-        if table.bytes() < STAGED_BYTES_MIN {
-            return staged(table);
-        }
-        if let Err(TrySendError::Full(request) | TrySendError::Disconnected(request)) =
-            self.tables.try_send(Some((table, staged)))
-        {
-            request
-                .into_iter()
-                .for_each(|(table, staged)| staged(table));
-        }
+        self.staging.stage(table, staged);
     }
 
     fn stats(&self) -> StoreStats {
@@ -280,6 +269,10 @@ impl ReplicaStore for RocksStore {
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
         crate::stats::of(&self.engine, commits)
+    }
+
+    fn has_compaction_backlog(&self) -> bool {
+        crate::stats::has_backlog(&self.engine)
     }
 
     fn disk_usage(&self) -> Option<DiskUsage> {

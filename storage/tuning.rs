@@ -71,6 +71,13 @@ const BACKGROUND_JOBS: i32 = 2;
 /// (decision 63).
 const BYTES_PER_SYNC: u64 = 128 * 1024;
 
+/// The table size of the first two levels below level 0; it doubles with each further level. Compactions delete the
+/// tables of upper levels most often, and on a file system with `discard` each deletion delays all syncs (decision 86).
+const BASE_TABLE_BYTES: u64 = 8 * MIB as u64;
+
+/// RocksDB's default for tables of 64 MiB. The disk reserve has room for one such compaction.
+const COMPACTION_BYTES_MAX: u64 = 1600 * MIB as u64;
+
 /// A compaction begins with a read of this size from each table of level 0. With RocksDB's default of 2 MiB, syncs of
 /// the log waited behind up to 200 MB of reads during a transfer.
 const COMPACTION_READAHEAD_BYTES: usize = 256 * 1024;
@@ -81,6 +88,10 @@ const INFO_LOGS_KEPT: usize = 4;
 
 /// Open files other than tables.
 const FILES_BESIDE_TABLES: u32 = 48;
+
+/// Each shard of the table cache rounds its part of the limit up, so the default of 64 shards exceeds the limit by up
+/// to 53 files (`findings/rocksdb-exceeds-max-open-files.sh`).
+const TABLE_CACHE_SHARD_BITS: i32 = 4;
 
 /// The lowest limit of open tables that RocksDB accepts.
 const OPEN_TABLES_MIN: u32 = 20;
@@ -118,6 +129,7 @@ pub(crate) fn bound_open_files(options: &mut Options, open_files_max: Option<u32
     let Some(files) = open_files_max else {
         return;
     };
+    options.set_table_cache_num_shard_bits(TABLE_CACHE_SHARD_BITS);
     // The limit excludes the log, the manifest, and the files of a flush and a compaction.
     let files = files
         .saturating_sub(FILES_BESIDE_TABLES)
@@ -143,6 +155,9 @@ pub(crate) fn families(
             Family::Trees => tune_for_leaves(&mut options, &cache),
             Family::Objects => {
                 divide_memtable(&mut options, memtable_bytes);
+                options.set_target_file_size_base(BASE_TABLE_BYTES);
+                options.set_target_file_size_multiplier(2);
+                options.set_max_compaction_bytes(COMPACTION_BYTES_MAX);
                 options.set_compaction_filter_factory(throttle.clone());
                 // With a filter, RocksDB would by default rewrite every table after thirty days.
                 options.set_periodic_compaction_seconds(0);
@@ -229,7 +244,7 @@ pub(crate) fn unsynced() -> WriteOptions {
     options
 }
 
-/// Options to read only from memory, which holds all filters and indexes, and the cached blocks.
+/// Options to read only from memory, which holds the filters and indexes of open tables, and the cached blocks.
 pub(crate) fn from_memory() -> ReadOptions {
     let mut options = ReadOptions::default();
     options.set_read_tier(ReadTier::BlockCache);

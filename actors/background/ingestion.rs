@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 use super::context::NodeContext;
 use super::holds::Hold;
 
-const COMPACTION_POLL: Duration = Duration::from_millis(20);
+pub(super) const COMPACTION_POLL: Duration = Duration::from_millis(20);
 
 impl NodeContext {
     /// Ingestions ignore the write stalls of RocksDB, and clients should not compete with a stream and its compaction.
@@ -25,7 +25,7 @@ impl NodeContext {
 
     pub(super) fn has_compaction_backlog(&self) -> bool {
         let store = self.store.upgrade();
-        store.is_some_and(|store| store.stats().has_backlog())
+        store.is_some_and(|store| store.has_compaction_backlog())
     }
 
     /// Stores the records whose keys have no local record, durably. Returns their number.

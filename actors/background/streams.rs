@@ -25,6 +25,7 @@ use futures::{StreamExt, TryStreamExt};
 
 use super::context::NodeContext;
 use super::exchange::{ExchangeError, REPLY_TIMEOUT};
+use super::ingestion::COMPACTION_POLL;
 use crate::bridge::CallError;
 
 /// The slices that are streamed at once: while one table is written, the pages of the others arrive.
@@ -234,14 +235,17 @@ impl Transfer<'_> {
         Ok(())
     }
 
-    /// Names the wait in `cartwheel jobs`.
+    /// Names the wait in `cartwheel jobs` at each poll, since a step of another stream clears the name.
     async fn wait_for_compactions(&self) {
-        if self.node.has_compaction_backlog() {
-            let scheduler = &self.node.scheduler;
-            scheduler.set_wait(self.kind, Some("a compaction".to_owned()));
-            self.node.wait_for_compactions().await;
-            scheduler.set_wait(self.kind, None);
+        let scheduler = &self.node.scheduler;
+        if !self.node.has_compaction_backlog() {
+            return;
         }
+        while self.node.has_compaction_backlog() {
+            scheduler.set_wait(self.kind, Some("a compaction".to_owned()));
+            tokio::time::sleep(COMPACTION_POLL).await;
+        }
+        scheduler.set_wait(self.kind, None);
     }
 
     fn check(&self, slice: SliceId) -> Result<(), ExchangeError> {

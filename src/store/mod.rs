@@ -154,6 +154,11 @@ pub trait ReplicaStore: Committer {
         None
     }
 
+    /// Whether a compaction is due and level 0 is crowded, so that transfers should pause. Cheaper than `stats`.
+    fn has_compaction_backlog(&self) -> bool {
+        false
+    }
+
     /// The store's internals, read from memory. All zero for a store without a disk.
     fn stats(&self) -> StoreStats {
         StoreStats::default()

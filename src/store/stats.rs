@@ -4,9 +4,6 @@ use std::time::Duration;
 
 use crate::counters::LatencyCounters;
 
-/// The count is of all column families, each of which may rest below its own compaction trigger.
-const BACKLOG_TABLES: u64 = 26;
-
 #[derive(Clone, Debug, Default)]
 pub struct StoreStats {
     pub commits: CommitStats,
@@ -19,13 +16,6 @@ pub struct StoreStats {
     pub block_cache_bytes: u64,
     /// Indexes and filters outside the block cache.
     pub table_reader_bytes: u64,
-}
-
-impl StoreStats {
-    /// Whether a compaction is due and level 0 is close to stalling writes.
-    pub fn has_backlog(&self) -> bool {
-        self.level_files[0] >= BACKLOG_TABLES && self.pending_compaction_bytes > 0
-    }
 }
 
 /// The group commits since the store was opened.

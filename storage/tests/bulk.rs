@@ -12,11 +12,13 @@ use cartwheel::key::{BucketId, KeyHash, PartitionId};
 use cartwheel::merkle::Sum;
 use cartwheel::store::{Batch, Bulk, Durability, Family, SliceId, StoredKey, Table};
 use cartwheel::version::Record;
+use cartwheel_storage::STAGED_BYTES_MIN;
 use tempfile::TempDir;
 
 use crate::contract::{Shard, Subject};
 use crate::rocks::Rocks;
 
+const PATIENCE: Duration = Duration::from_secs(120);
 const RECORDS: u64 = 4000;
 const TABLES_BESIDE_WRITES: u8 = 20;
 
@@ -27,8 +29,12 @@ fn slice(n: u8) -> SliceId {
     }
 }
 
-/// Long random keys make the table large.
 fn table(n: u8) -> Table {
+    table_of(n, RECORDS)
+}
+
+/// Long random keys make the table large.
+pub fn table_of(n: u8, records: u64) -> Table {
     let key = |number| {
         StoredKey::new(
             slice(n),
@@ -38,7 +44,7 @@ fn table(n: u8) -> Table {
         )
     };
     Table {
-        records: (0..RECORDS)
+        records: (0..records)
             .map(|number| (key(number), Record::new().encode()))
             .collect(),
         file: None,
@@ -51,7 +57,7 @@ fn commit(store: &Rocks, bulk: Bulk) {
     Shard::attach(store, 0, 1).commit(batch, Durability::Synced);
 }
 
-fn ingest(store: &Rocks, table: Table) {
+pub fn ingest(store: &Rocks, table: Table) {
     let (sender, staged) = sync_channel(1);
     store
         .store()
@@ -71,7 +77,15 @@ fn write_between(store: &Rocks, n: u8) {
     Shard::attach(store, 0, 1).commit(batch, Durability::Synced);
 }
 
-fn entries(store: &Rocks, family: Family) -> Vec<(Bytes, Bytes)> {
+fn until(what: &str, holds: impl Fn() -> bool) {
+    let began = Instant::now();
+    while !holds() {
+        assert!(began.elapsed() < PATIENCE, "never: {what}");
+        park_timeout(Duration::from_millis(10));
+    }
+}
+
+pub fn entries(store: &Rocks, family: Family) -> Vec<(Bytes, Bytes)> {
     store
         .store()
         .scan(family, b"", b"\xfe", usize::MAX)
@@ -79,11 +93,14 @@ fn entries(store: &Rocks, family: Family) -> Vec<(Bytes, Bytes)> {
 }
 
 fn bytes_of(path: &Path, extension: &str) -> u64 {
+    sizes_of(path, extension).sum()
+}
+
+fn sizes_of(path: &Path, extension: &str) -> impl Iterator<Item = u64> {
     let files = fs::read_dir(path).unwrap().flatten();
-    let files = files.filter(|file| file.path().extension().is_some_and(|own| own == extension));
     files
+        .filter(move |file| file.path().extension().is_some_and(|own| own == extension))
         .filter_map(|file| Some(file.metadata().ok()?.len()))
-        .sum()
 }
 
 #[test]
@@ -96,14 +113,10 @@ fn a_table_bypasses_the_log_also_around_an_unflushed_record_and_survives_a_kill(
     store
         .store()
         .stage(table(3), Box::new(move |table| sender.send(table).unwrap()));
-    let (table, began) = (staged.recv().unwrap(), Instant::now());
-    while store.store().stats().level_files[0] == 0 {
-        assert!(
-            began.elapsed() < Duration::from_secs(60),
-            "the record was not flushed"
-        );
-        park_timeout(Duration::from_millis(10));
-    }
+    let table = staged.recv().unwrap();
+    until("the record is flushed", || {
+        store.store().stats().level_files[0] > 0
+    });
     commit(&store, Bulk::Ingest(Arc::new(table)));
     assert!(bytes_of(directory.path(), "log") < 100_000);
     assert_eq!(
@@ -135,14 +148,10 @@ fn the_space_of_a_dropped_slice_returns_also_after_a_restart() {
     let before = bytes_of(directory.path(), "sst");
     commit(&store, Bulk::Drop(slice(2)));
     drop(store);
-    let (store, began) = (Rocks::at(directory.path()), Instant::now());
-    while bytes_of(directory.path(), "sst") > before * 6 / 10 {
-        assert!(
-            began.elapsed() < Duration::from_secs(120),
-            "the space has not returned"
-        );
-        park_timeout(Duration::from_millis(200));
-    }
+    let store = Rocks::at(directory.path());
+    until("the space returns", || {
+        bytes_of(directory.path(), "sst") <= before * 6 / 10
+    });
     let left = entries(&store, Family::Objects);
     assert!(left.len() as u64 == RECORDS && left.iter().all(|(key, _)| key[2] == 3));
 }
@@ -157,14 +166,28 @@ fn tables_beside_writes_are_compacted_together_and_only_after_the_last_one() {
     }
     let level_0 = || store.store().stats().level_files[0];
     assert!(level_0() >= TABLES_BESIDE_WRITES.into(), "{}", level_0());
-    let began = Instant::now();
-    while level_0() >= 8 {
-        assert!(
-            began.elapsed() < Duration::from_secs(60),
-            "level 0 was not compacted"
-        );
-        park_timeout(Duration::from_millis(50));
+    until("level 0 is compacted", || {
+        let has_backlog = store.store().has_compaction_backlog();
+        assert!(!has_backlog, "the compaction is not throttled");
+        level_0() < 8
+    });
+    let largest = sizes_of(directory.path(), "sst").max().unwrap();
+    assert!((4_000_000..10_000_000).contains(&largest), "{largest}");
+}
+
+#[test]
+fn small_tables_are_flushed_long_before_the_memtable_is_full() {
+    let directory = TempDir::new().unwrap();
+    let store = Rocks::at(directory.path());
+    for n in 0..10 {
+        let small = table_of(n, 500);
+        assert!(small.bytes() < STAGED_BYTES_MIN);
+        ingest(&store, small);
     }
+    until("the tables are flushed", || {
+        bytes_of(directory.path(), "sst") > 1_000_000
+    });
+    assert_eq!(entries(&store, Family::Objects).len(), 5000);
 }
 
 #[test]
@@ -178,7 +201,7 @@ fn a_close_during_the_compaction_of_a_dropped_slice_leaves_the_slice_to_compact(
     }
     let is_noted = || path.join("cartwheel.dropped-0-20").exists();
     while is_noted() && !path.join("cartwheel.compacting").exists() {
-        assert!(began.elapsed() < Duration::from_secs(120));
+        assert!(began.elapsed() < PATIENCE);
         park_timeout(Duration::from_millis(1));
     }
     drop(store);

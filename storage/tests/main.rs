@@ -18,6 +18,7 @@ mod full_disk;
 mod kill;
 mod log_gaps;
 mod lost_logs;
+mod open_files;
 mod opening;
 mod removals;
 mod rocks;

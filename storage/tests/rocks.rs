@@ -46,9 +46,13 @@ impl Subject for Rocks {
 impl Rocks {
     /// A store in a directory that the caller removes.
     pub fn at(path: &Path) -> Self {
+        Self::with(options(path))
+    }
+
+    pub fn with(options: OpenOptions) -> Self {
         Self {
-            store: RocksStore::open(options(path)).unwrap(),
-            path: path.to_owned(),
+            path: options.path.clone(),
+            store: RocksStore::open(options).unwrap(),
             temporary: None,
         }
     }
