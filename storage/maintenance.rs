@@ -1,15 +1,17 @@
 //! Flushes and compactions that the store asks of RocksDB.
 
 use cartwheel::store::{Family, StoreError, StoreOperation};
-use rocksdb::FlushOptions;
 use rocksdb::properties::{
-    AGGREGATED_TABLE_PROPERTIES, BACKGROUND_ERRORS, NUM_DELETES_ACTIVE_MEM_TABLE,
-    NUM_DELETES_IMM_MEM_TABLES, NUM_ENTRIES_ACTIVE_MEM_TABLE, NUM_ENTRIES_IMM_MEM_TABLES,
-    NUM_RUNNING_COMPACTIONS,
+    BACKGROUND_ERRORS, NUM_DELETES_ACTIVE_MEM_TABLE, NUM_DELETES_IMM_MEM_TABLES,
+    NUM_ENTRIES_ACTIVE_MEM_TABLE, NUM_ENTRIES_IMM_MEM_TABLES, NUM_RUNNING_COMPACTIONS,
 };
+use rocksdb::{FlushOptions, LiveFile};
 
 use crate::engine::{Engine, Entries, failed};
 use crate::tuning;
+
+/// The assumed size of a record, if RocksDB has counted no table of records.
+const RECORD_BYTES: u128 = 1024;
 
 impl Engine {
     /// Counts the entries from RocksDB's statistics, without reading a record.
@@ -27,25 +29,15 @@ impl Engine {
             removals: in_memory(NUM_DELETES_ACTIVE_MEM_TABLE)?
                 + in_memory(NUM_DELETES_IMM_MEM_TABLES)?,
         };
-        let (mut entries, mut is_partial) = (unflushed, false);
-        let tables = self.db.live_files().map_err(unread)?.into_iter();
-        for table in tables.filter(|table| table.column_family_name == Family::Objects.name()) {
-            entries.all += table.num_entries;
-            entries.removals += table.num_deletions;
-            is_partial |= table.num_entries == 0;
-        }
-        if !is_partial || !entries.has_many_removals() {
-            return Ok(entries);
-        }
-        // Under a limit of open files, RocksDB has the counts of only some tables in memory. The exact sum may have to
-        // open all tables, which is still far cheaper than a needless compaction.
-        let sums = self
-            .db
-            .property_value_cf(handle, AGGREGATED_TABLE_PROPERTIES);
-        let sums = sums.map_err(unread)?.unwrap_or_default();
+        let mut tables = self.db.live_files().map_err(unread)?;
+        tables.retain(|table| table.column_family_name == Family::Objects.name());
+        let counted = tables.iter().fold(unflushed, |sum, table| Entries {
+            all: sum.all + table.num_entries,
+            removals: sum.removals + table.num_deletions,
+        });
         Ok(Entries {
-            all: unflushed.all + sum_in(&sums, "# entries="),
-            removals: unflushed.removals + sum_in(&sums, "# deletions="),
+            all: counted.all + uncounted_entries(&tables),
+            ..counted
         })
     }
 
@@ -100,9 +92,20 @@ impl Engine {
     }
 }
 
-/// A number from RocksDB's text of table properties, which has the form `# entries=3; # deletions=1; …`.
-fn sum_in(properties: &str, name: &str) -> u64 {
-    let mut properties = properties.split("; ");
-    let sum = properties.find_map(|property| property.strip_prefix(name)?.parse().ok());
-    sum.unwrap_or_default()
+/// Under a limit of open files, RocksDB has the counts of only some tables. The exact sum would open all other tables
+/// under RocksDB's mutex, so their entries are estimated from their sizes.
+fn uncounted_entries(tables: &[LiveFile]) -> u64 {
+    let (mut uncounted_bytes, mut counted_bytes, mut weighted) = (0, 0, 0);
+    for table in tables {
+        let bytes = table.size as u128;
+        if table.num_entries == 0 {
+            uncounted_bytes += bytes;
+        } else if table.num_deletions < table.num_entries / 2 {
+            // The mean is weighted by bytes, so that many small tombstones don't hide the size of the records.
+            counted_bytes += bytes;
+            weighted += bytes * bytes / u128::from(table.num_entries);
+        }
+    }
+    let record_bytes = weighted.checked_div(counted_bytes).unwrap_or(RECORD_BYTES);
+    (uncounted_bytes / record_bytes.max(1)) as u64
 }

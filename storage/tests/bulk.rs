@@ -77,7 +77,7 @@ fn write_between(store: &Rocks, n: u8) {
     Shard::attach(store, 0, 1).commit(batch, Durability::Synced);
 }
 
-fn until(what: &str, holds: impl Fn() -> bool) {
+pub fn until(what: &str, holds: impl Fn() -> bool) {
     let began = Instant::now();
     while !holds() {
         assert!(began.elapsed() < PATIENCE, "never: {what}");
@@ -168,7 +168,7 @@ fn tables_beside_writes_are_compacted_together_and_only_after_the_last_one() {
     assert!(level_0() >= TABLES_BESIDE_WRITES.into(), "{}", level_0());
     until("level 0 is compacted", || {
         let has_backlog = store.store().has_compaction_backlog();
-        assert!(!has_backlog, "the compaction is not throttled");
+        assert!(!has_backlog, "a transfer would pause");
         level_0() < 8
     });
     let largest = sizes_of(directory.path(), "sst").max().unwrap();

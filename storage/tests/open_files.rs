@@ -9,12 +9,12 @@ use cartwheel::store::{Batch, Durability, Family};
 use cartwheel_storage::{OpenError, OpenOptions, RocksStore};
 use tempfile::TempDir;
 
-use crate::bulk::{entries, ingest, table_of};
+use crate::bulk::{entries, ingest, table_of, until};
 use crate::contract::Shard;
 use crate::rocks::{Rocks, options};
 
-const OPEN_FILES_MAX: u32 = 48;
-const TABLES: u8 = 120;
+const OPEN_FILES_MAX: u32 = 128;
+const TABLES: u8 = 160;
 const RECORDS: u64 = 1100;
 
 fn limited(path: &Path) -> OpenOptions {
@@ -41,6 +41,7 @@ fn tables(path: &Path) -> Vec<PathBuf> {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn a_scan_of_all_tables_keeps_the_limit() {
     let directory = TempDir::new().unwrap();
     let path = directory.path().canonicalize().unwrap();
@@ -73,21 +74,32 @@ fn a_truncated_or_missing_table_is_refused_although_it_is_not_opened() {
     refused(0);
 }
 
-#[test]
-fn few_removals_cause_no_compaction_of_the_tables_that_a_restart_has_not_opened() {
-    let directory = TempDir::new().unwrap();
-    let store = filled(directory.path());
-    // A twentieth of all records, but over an eighth of the records of twenty tables.
-    let mut removals = Batch::new();
-    for (key, _) in entries(&store, Family::Objects).into_iter().step_by(20) {
+/// Removes one record in `step` from a store whose restart has opened only a few tables.
+fn after_removals(path: &Path, step: usize) -> (Rocks, Vec<PathBuf>) {
+    let (store, mut removals) = (filled(path), Batch::new());
+    for (key, _) in entries(&store, Family::Objects).into_iter().step_by(step) {
         removals.delete(Family::Objects, key);
     }
     drop(store);
-    let (store, before) = (
-        Rocks::with(limited(directory.path())),
-        tables(directory.path()),
-    );
+    let (store, before) = (Rocks::with(limited(path)), tables(path));
     Shard::attach(&store, 0, 1).commit(removals, Durability::Synced);
+    (store, before)
+}
+
+#[test]
+fn many_removals_compact_the_tables_that_a_restart_has_not_opened() {
+    let directory = TempDir::new().unwrap();
+    let (_store, before) = after_removals(directory.path(), 5);
+    until("the tables are compacted", || {
+        !before.iter().any(|table| table.exists())
+    });
+}
+
+#[test]
+fn few_removals_cause_no_compaction_of_the_tables_that_a_restart_has_not_opened() {
+    let directory = TempDir::new().unwrap();
+    // A twentieth of all records, but over an eighth of the records of forty tables.
+    let (_store, before) = after_removals(directory.path(), 20);
     // The store counts its removals every ten seconds, and would compact after the second count.
     park_timeout(Duration::from_secs(25));
     assert!(!directory.path().join("cartwheel.compacting").exists());
