@@ -84,20 +84,15 @@ impl Serve {
             .into_iter()
             .try_for_each(TlsFiles::watch)
             .map_err(ServeError::from)?;
+        let clients = config.clients.connections_max;
+        let http = HttpServer::connections_max(clients);
         let files = divide_open_files(&FileNeeds {
-            connections_max: config.clients.connections_max,
+            connections_max: clients.saturating_add(http),
             members: config.cluster.members.len(),
             shards: shards(&config),
-        });
-        let files = files?;
-        config.clients.connections_max = match files.connections < config.clients.connections_max {
-            // Files are short, so those of HTTP can't come out of the store's share.
-            true => files
-                .connections
-                .saturating_sub(HttpServer::connections_max(files.connections))
-                .max(1),
-            false => files.connections,
-        };
+        })?;
+        let http = http.min(HttpServer::connections_max(files.connections));
+        config.clients.connections_max = files.connections.saturating_sub(http).max(1);
         let open_files_max = files.store_files_max();
         let accept_lost_writes = self.accept_lost_writes;
         let store = NodeStore::open(

@@ -32,9 +32,9 @@ pub fn divide_open_files(needs: &FileNeeds) -> Result<FileBudget, ServeError> {
     if connections < needs.connections_max {
         tracing::warn!(
             connections,
-            configured = needs.connections_max,
-            wanted = needs.ample(),
-            "too few open files for all client connections: raise the hard limit (ulimit -Hn, LimitNOFILE)"
+            wanted = needs.connections_max,
+            needed_limit = needs.limit_for(needs.connections_max),
+            "too few open files for all client and HTTP connections: raise the hard limit (ulimit -Hn, LimitNOFILE)"
         );
     }
     Ok(budget)

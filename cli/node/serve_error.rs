@@ -86,7 +86,7 @@ impl ServeError {
             }
             Self::Seed { .. } => "Give the client address of a running node: node.seed, or --seed.",
             Self::SeedDiffers { .. } => "Copy the setting from a node of that cluster.",
-            Self::Files(_) => {
+            _ if self.lacks_files() => {
                 "Raise the hard limit of open files: `ulimit -Hn`, or LimitNOFILE in a systemd unit."
             }
             Self::Start(StartError::Listen { error, .. })
@@ -97,6 +97,11 @@ impl ServeError {
             _ => return None,
         };
         Some(advice)
+    }
+
+    /// Whether the limit of open files is too low. The bindings expose RocksDB's errors only as text.
+    fn lacks_files(&self) -> bool {
+        matches!(self, Self::Files(_)) || self.to_string().contains("Too many open files")
     }
 
     /// Whether the store's files are damaged beyond use.

@@ -6,7 +6,7 @@ use crate::limits::{CONNECTIONS_CLOSING_MAX, LINKS_PER_PEER_MAX};
 /// The parts of a node that need file descriptors.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FileNeeds {
-    /// Client connections, as configured.
+    /// Client and HTTP connections, as configured.
     pub connections_max: u32,
     /// The number of cluster members, including this node.
     pub members: usize,
@@ -17,7 +17,7 @@ pub struct FileNeeds {
 /// The division of the open-file limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FileBudget {
-    /// File descriptors for client connections: the configured number, or fewer.
+    /// File descriptors for client and HTTP connections: the configured number, or fewer.
     pub connections: u32,
     pub store: u64,
     /// File descriptors for links to other nodes, event loops, listeners and logs.
@@ -45,12 +45,13 @@ const STORE_FILES_MIN: u64 = 128;
 
 /// Enough for a terabyte in tables of 8 MiB, as a transfer writes them. With this many descriptors, the store keeps all
 /// its files open.
-pub const STORE_FILES_AMPLE: u64 = 128 * 1024;
+const STORE_FILES_AMPLE: u64 = 128 * 1024;
 
 impl FileNeeds {
-    /// The open-file limit that is enough for all connections and the store.
-    pub fn ample(&self) -> u64 {
-        self.node() + u64::from(self.connections_max) + STORE_FILES_AMPLE
+    /// An open-file limit that is enough for this many connections and the least share of the store.
+    pub fn limit_for(&self, connections: u32) -> u64 {
+        let others = self.node() + u64::from(connections);
+        (others + STORE_FILES_MIN).max(others * 4 / 3 + 1)
     }
 
     /// Divides an open-file limit. If the limit is too low for all, the store gets a quarter and clients get the rest.
@@ -59,8 +60,7 @@ impl FileNeeds {
         let store_min = STORE_FILES_MIN.max(limit / 4);
         let left = limit.saturating_sub(node + store_min);
         if left == 0 {
-            let needed = node + STORE_FILES_MIN + 1;
-            let needed = needed.max((node + 1) * 4 / 3 + 1);
+            let needed = self.limit_for(1);
             return Err(TooFewFiles { needed, limit });
         }
         let left = u32::try_from(left).unwrap_or(u32::MAX);
@@ -134,9 +134,16 @@ mod tests {
     }
 
     #[test]
-    fn an_ample_limit_satisfies_all_needs() {
-        let budget = NEEDS.divide(NEEDS.ample()).unwrap();
-        assert_eq!(budget.connections, NEEDS.connections_max);
+    fn the_advised_limit_is_barely_enough_for_all_connections() {
+        let limit = NEEDS.limit_for(NEEDS.connections_max);
+        let connections = |limit| NEEDS.divide(limit).unwrap().connections;
+        assert_eq!(connections(limit), NEEDS.connections_max);
+        assert!(connections(limit - 4) < NEEDS.connections_max);
+    }
+
+    #[test]
+    fn an_ample_limit_lets_the_store_keep_all_files_open() {
+        let budget = NEEDS.divide(1024 * 1024).unwrap();
         assert_eq!(budget.store_files_max(), None);
     }
 }
