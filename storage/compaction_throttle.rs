@@ -1,4 +1,4 @@
-//! Throttles the compactions that reclaim disk space (decision 83), and those of transfers (decisions 84 and 86).
+//! Throttles the compactions that reclaim disk space (decision 83), and those of transfers (decisions 84 and 87).
 //!
 //! The rate limiter of RocksDB is fixed at the opening, and would slow the compactions that writes wait for. So the
 //! throttle is a compaction filter that keeps every record, and rests on the thread of the compaction.
@@ -6,7 +6,7 @@
 use std::ffi::CStr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU32};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -16,22 +16,14 @@ use rocksdb::compaction_filter_factory::{CompactionFilterContext, CompactionFilt
 
 use crate::cpu_yield::CpuYield;
 
-/// A throttled compaction rests this many times as long as it works.
-const DELAY_FACTOR: u32 = 7;
+/// Without a backlog, a throttled compaction rests this many times as long as it works.
+const DELAY_FACTOR_MAX: u32 = 7;
 
 /// The bytes of records between two rests: about a millisecond of work.
 const STEP_BYTES: usize = 128 * 1024;
 
 /// Closing the store waits for the rest to end.
 const REST_MAX: Duration = Duration::from_millis(500);
-
-/// The tables in level 0 that make a backlog. The count is of all column families, each of which may rest below its own
-/// compaction trigger.
-const BACKLOG_TABLES: u64 = 26;
-
-/// The leftover tables of a transfer make no backlog until level 0 has grown by this many: clients then write faster
-/// than a throttled compaction could follow.
-const BACKLOG_NEW_TABLES: u64 = 4;
 
 #[derive(Clone, Default)]
 pub(crate) struct CompactionThrottle(Arc<State>);
@@ -40,25 +32,24 @@ pub(crate) struct CompactionThrottle(Arc<State>);
 struct State {
     is_reclaiming: AtomicBool,
     is_ingesting: AtomicBool,
-    /// The fewest tables that level 0 has had since a transfer ended; zero while no transfer has left tables.
-    leftover_tables: AtomicU64,
-    has_backlog: AtomicBool,
+    /// The amount by which the backlog lowers the delay factor.
+    backlog: AtomicU32,
     is_urgent: AtomicBool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Mode {
-    Rest,
+    /// Rests this many times as long as it works.
+    Rest(u32),
     /// A transfer waits for the compaction, so the compaction only yields the CPU.
     Yield,
     FullSpeed,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Urgency {
-    Normal,
-    /// Level 0 waits for a compaction, as is usual during a transfer beside writes.
-    Backlog,
+    /// The share of the compaction backlog, from 0 to 1.
+    Backlog(f64),
     /// Writes stall, or the disk is low.
     Urgent,
 }
@@ -73,46 +64,31 @@ impl CompactionThrottle {
         self.0.is_ingesting.store(is_ingesting, Relaxed);
     }
 
-    /// Throttles the compaction of the tables that a transfer has left in level 0, for which nothing waits.
-    pub(crate) fn set_leftover_tables(&self, tables: u64) {
-        self.0.leftover_tables.store(tables, Relaxed);
-    }
-
-    /// Follows level 0 as it shrinks, so that the tables of clients never count as leftover tables.
-    pub(crate) fn observe_level_0(&self, tables: u64) {
-        self.0.leftover_tables.fetch_min(tables, Relaxed);
-    }
-
-    /// The number of tables in level 0 from which a due compaction is a backlog.
-    pub(crate) fn backlog_tables(&self) -> u64 {
-        BACKLOG_TABLES.max(self.0.leftover_tables.load(Relaxed) + BACKLOG_NEW_TABLES)
+    pub(crate) fn is_ingesting(&self) -> bool {
+        self.0.is_ingesting.load(Relaxed)
     }
 
     /// Whether compactions are throttled, unless they are urgent.
     pub(crate) fn is_active(&self) -> bool {
-        self.may_rest() || self.0.is_ingesting.load(Relaxed)
-    }
-
-    fn may_rest(&self) -> bool {
-        self.0.is_reclaiming.load(Relaxed) || self.0.leftover_tables.load(Relaxed) > 0
+        self.0.is_reclaiming.load(Relaxed) || self.is_ingesting()
     }
 
     pub(crate) fn set_urgency(&self, urgency: Urgency) {
-        self.0
-            .has_backlog
-            .store(urgency == Urgency::Backlog, Relaxed);
         self.0.is_urgent.store(urgency == Urgency::Urgent, Relaxed);
+        if let Urgency::Backlog(share) = urgency {
+            let backlog = share * f64::from(DELAY_FACTOR_MAX);
+            self.0.backlog.store(backlog as u32, Relaxed);
+        }
     }
 
     fn mode(&self) -> Mode {
-        if self.0.is_urgent.load(Relaxed) {
-            Mode::FullSpeed
-        } else if self.may_rest() && !self.0.has_backlog.load(Relaxed) {
-            Mode::Rest
-        } else if self.0.is_ingesting.load(Relaxed) {
-            Mode::Yield
-        } else {
-            Mode::FullSpeed
+        if !self.is_active() || self.0.is_urgent.load(Relaxed) {
+            return Mode::FullSpeed;
+        }
+        match DELAY_FACTOR_MAX.saturating_sub(self.0.backlog.load(Relaxed)) {
+            0 if self.is_ingesting() => Mode::Yield,
+            0 => Mode::FullSpeed,
+            delay_factor => Mode::Rest(delay_factor),
         }
     }
 }
@@ -150,8 +126,8 @@ impl CompactionFilter for Step {
         }
         self.bytes += key.len() + value.len();
         if self.bytes >= STEP_BYTES {
-            if mode == Mode::Rest {
-                thread::park_timeout(rest_after(self.began.elapsed()));
+            if let Mode::Rest(delay_factor) = mode {
+                thread::park_timeout(rest_after(self.began.elapsed(), delay_factor));
             }
             (self.began, self.bytes) = (Instant::now(), 0);
             if mode != Mode::Yield {
@@ -167,50 +143,45 @@ impl CompactionFilter for Step {
     }
 }
 
-fn rest_after(work: Duration) -> Duration {
-    work.saturating_mul(DELAY_FACTOR).min(REST_MAX)
+fn rest_after(work: Duration, delay_factor: u32) -> Duration {
+    work.saturating_mul(delay_factor).min(REST_MAX)
 }
 
 #[cfg(test)]
 mod tests {
     use super::Mode::{FullSpeed, Rest, Yield};
+    use super::Urgency::{Backlog, Urgent};
     use super::*;
 
     #[test]
-    fn a_backlog_ends_the_rests_and_urgency_ends_the_yields() {
+    fn a_backlog_shortens_the_rests_and_urgency_ends_the_yields() {
         let modes = |is_reclaiming, is_ingesting| {
             let throttle = CompactionThrottle::default();
             throttle.set_reclaiming(is_reclaiming);
             throttle.set_ingesting(is_ingesting);
-            [Urgency::Normal, Urgency::Backlog, Urgency::Urgent].map(|urgency| {
+            [
+                Backlog(0.0),
+                Backlog(0.5),
+                Backlog(0.99),
+                Backlog(1.0),
+                Urgent,
+            ]
+            .map(|urgency| {
                 throttle.set_urgency(urgency);
                 throttle.mode()
             })
         };
-        assert_eq!(modes(false, false), [FullSpeed; 3]);
-        assert_eq!(modes(true, false), [Rest, FullSpeed, FullSpeed]);
-        assert_eq!(modes(false, true), [Yield, Yield, FullSpeed]);
-        assert_eq!(modes(true, true), [Rest, Yield, FullSpeed]);
-    }
-
-    #[test]
-    fn the_tables_that_a_transfer_has_left_are_compacted_with_rests_and_are_no_backlog() {
-        let throttle = CompactionThrottle::default();
-        throttle.set_ingesting(true);
-        assert_eq!((throttle.mode(), throttle.backlog_tables()), (Yield, 26));
-        throttle.set_leftover_tables(90);
-        assert_eq!((throttle.mode(), throttle.backlog_tables()), (Rest, 94));
-        throttle.set_urgency(Urgency::Backlog);
-        assert_eq!(throttle.mode(), Yield);
-        throttle.observe_level_0(3);
-        throttle.observe_level_0(50);
-        assert_eq!(throttle.backlog_tables(), 26);
+        assert_eq!(modes(false, false), [FullSpeed; 5]);
+        let reclaiming = [Rest(7), Rest(4), Rest(1), FullSpeed, FullSpeed];
+        assert_eq!(modes(true, false), reclaiming);
+        let ingesting = [Rest(7), Rest(4), Rest(1), Yield, FullSpeed];
+        assert_eq!([modes(false, true), modes(true, true)], [ingesting; 2]);
     }
 
     #[test]
     fn a_rest_is_a_multiple_of_the_work_up_to_a_limit() {
-        assert_eq!(rest_after(Duration::from_millis(2)).as_millis(), 14);
-        assert_eq!(rest_after(Duration::MAX), REST_MAX);
+        assert_eq!(rest_after(Duration::from_millis(2), 7).as_millis(), 14);
+        assert_eq!(rest_after(Duration::MAX, 7), REST_MAX);
     }
 
     #[test]

@@ -1,10 +1,11 @@
-//! Lifts the compaction throttle while writes or a low disk wait for compactions (decision 83).
+//! Adjusts the compaction throttle to the backlog, to write stalls and to a low disk (decisions 83 and 87).
 
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 
 use cartwheel::store::DiskPressure;
 
+use crate::compaction_backlog::Backlog;
 use crate::compaction_throttle::Urgency;
 use crate::disk_watch::DiskWatch;
 use crate::engine::Engine;
@@ -15,26 +16,21 @@ const SAMPLE_EVERY: Duration = Duration::from_millis(500);
 /// Samples the store until the sender of `closed` is dropped.
 pub(crate) fn watch(engine: &Engine, disk: &DiskWatch, closed: &Receiver<()>) {
     let sample = || {
-        engine.throttle.observe_level_0(stats::tables_in(engine, 0));
-        let (is_stalled, has_backlog) = (stats::is_stalled(engine), stats::has_backlog(engine));
-        urgency(is_stalled, has_backlog, disk.usage().pressure())
+        let (is_stalled, backlog) = (stats::is_stalled(engine), Backlog::of(engine));
+        urgency(is_stalled, backlog.share, disk.usage().pressure())
     };
     while closed.recv_timeout(SAMPLE_EVERY) == Err(RecvTimeoutError::Timeout) {
         let urgency = engine.throttle.is_active().then(sample);
         engine
             .throttle
-            .set_urgency(urgency.unwrap_or(Urgency::Normal));
+            .set_urgency(urgency.unwrap_or(Urgency::Backlog(0.0)));
     }
 }
 
-/// RocksDB runs one compaction at a time, so a throttled compaction delays all others.
-fn urgency(is_stalled: bool, has_backlog: bool, pressure: DiskPressure) -> Urgency {
-    if is_stalled || pressure >= DiskPressure::Low {
-        Urgency::Urgent
-    } else if has_backlog {
-        Urgency::Backlog
-    } else {
-        Urgency::Normal
+fn urgency(is_stalled: bool, backlog: f64, pressure: DiskPressure) -> Urgency {
+    match is_stalled || pressure >= DiskPressure::Low {
+        true => Urgency::Urgent,
+        false => Urgency::Backlog(backlog),
     }
 }
 
@@ -43,10 +39,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_backlog_a_write_stall_or_a_low_disk_lifts_the_throttle() {
-        assert_eq!(urgency(false, false, DiskPressure::Normal), Urgency::Normal);
-        assert_eq!(urgency(false, true, DiskPressure::Normal), Urgency::Backlog);
-        assert_eq!(urgency(true, true, DiskPressure::Normal), Urgency::Urgent);
-        assert_eq!(urgency(false, false, DiskPressure::Low), Urgency::Urgent);
+    fn a_write_stall_or_a_low_disk_lifts_the_throttle() {
+        assert_eq!(
+            urgency(false, 0.5, DiskPressure::Normal),
+            Urgency::Backlog(0.5)
+        );
+        assert_eq!(urgency(true, 0.5, DiskPressure::Normal), Urgency::Urgent);
+        assert_eq!(urgency(false, 0.0, DiskPressure::Low), Urgency::Urgent);
     }
 }

@@ -57,4 +57,4 @@ impl CpuYield {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

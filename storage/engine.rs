@@ -22,6 +22,7 @@ use crate::cpu_yield::CpuYield;
 use crate::directory::Lock;
 use crate::ingestion::StagedFile;
 use crate::journal::Journal;
+use crate::level_0::TableLimits;
 use crate::packs::{self, PACKED, pack_of};
 use crate::synced_mark::{BEYOND_ALL, SyncedMark};
 use crate::{OpenError, commit_number, dropped, log_check, table_check, tuning};
@@ -35,6 +36,7 @@ const ARENA_LEN: usize = 16 * 1024;
 pub(crate) struct Engine {
     pub(crate) db: DB,
     pub(crate) throttle: CompactionThrottle,
+    pub(crate) raised_limits: TableLimits,
     from_memory: ReadOptions,
     from_disk: ReadOptions,
     uncached: ReadOptions,
@@ -93,6 +95,7 @@ impl Engine {
         Ok(Self {
             db,
             throttle,
+            raised_limits: TableLimits::raised(resources.open_files_max),
             from_memory: tuning::from_memory(),
             from_disk: ReadOptions::default(),
             uncached: tuning::uncached(),

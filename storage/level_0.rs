@@ -8,33 +8,75 @@ use std::time::Duration;
 
 use cartwheel::store::{Family, StoreOperation};
 
+use crate::compaction_backlog::Backlog;
 use crate::engine::Engine;
-use crate::stats;
-use crate::tuning::{SLOWING_TABLES, STOPPING_TABLES, WAITING_TABLES};
+use crate::level_size::LevelSize;
+use crate::tuning;
 
 /// The limits are lowered by one step after this time without an ingestion. A rebalance at its floor ingests its
 /// tables about ten seconds apart.
 pub(crate) const QUIET: Duration = Duration::from_secs(15);
 
-const RAISED_WAITING_TABLES: i32 = 96;
-const RAISED_SLOWING_TABLES: i32 = 160;
-const RAISED_STOPPING_TABLES: i32 = 192;
+/// A larger level 0 is the work of clients, whose writes must slow down: the disk reserve has room for no larger compaction.
+const DRAINING_BYTES_MAX: u64 = 1 << 30;
 
-/// A larger level 0 is the work of clients, whose writes must stall: the disk reserve has room for no larger compaction.
-const DRAINING_BYTES_MAX: usize = 768 << 20;
+/// The throttle of a transfer's last compactions ends after this many quiet periods. Beside steady writes, throttled
+/// compactions could otherwise keep level 0 crowded for ever.
+const THROTTLED_PERIODS_MAX: u32 = 8;
+
+/// Numbers of tables in level 0, in rising order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct TableLimits {
+    /// A compaction is due.
+    pub(crate) due: u64,
+    /// Transfers pause.
+    pub(crate) full: u64,
+    /// RocksDB slows writes down.
+    pub(crate) slowing: u64,
+    /// RocksDB stops writes.
+    pub(crate) stopping: u64,
+}
+
+impl TableLimits {
+    /// RocksDB's default trigger of four compacts the same records twice as often, which adds an eighth to the time per
+    /// record written. Reads skip these tables by their Bloom filters. A restart adds up to sixteen small tables.
+    pub(crate) const NORMAL: Self = Self {
+        due: 8,
+        full: 24,
+        slowing: 32,
+        stopping: 48,
+    };
+
+    /// A compaction opens all tables of level 0 at once, so a low limit of open files lowers the raised limits.
+    pub(crate) fn raised(open_files_max: Option<u32>) -> Self {
+        let open_tables = open_files_max.map_or(u32::MAX, tuning::open_tables_max);
+        let step = u64::from(open_tables / 12).clamp(5, 32);
+        Self {
+            due: 3 * step,
+            full: 9 * step,
+            slowing: 10 * step,
+            stopping: 11 * step,
+        }
+    }
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Limits {
     Normal,
     Raised,
-    /// The normal trigger, without write stalls for the tables that ingestions have left. Their compaction is throttled.
-    Draining,
+    /// The normal trigger, without write stalls for the tables that ingestions have left.
+    Draining {
+        quiet_periods: u32,
+    },
+    /// The normal limits, except that the tables that ingestions have left don't stop writes.
+    Slowing,
 }
 
 impl Limits {
     /// The limits of a store that has just opened, perhaps after a crash during a transfer.
     pub(crate) fn at_opening(engine: &Engine) -> Self {
-        Self::Normal.change_to(Self::without_ingestions(engine), engine)
+        let limits = Self::Raised.lowered(LevelSize::of(engine, Family::Objects, 0), false);
+        Self::Normal.change_to(limits, engine)
     }
 
     pub(crate) fn raise(self, engine: &Engine) -> Self {
@@ -42,41 +84,47 @@ impl Limits {
     }
 
     pub(crate) fn lower(self, engine: &Engine) -> Self {
-        if self == Self::Normal {
-            return self;
-        }
-        match (self, Self::without_ingestions(engine)) {
-            // A transfer ingests nothing while it waits for a compaction.
-            (Self::Raised, Self::Draining) if stats::has_backlog(engine) => self,
-            (_, lower) => self.change_to(lower, engine),
-        }
+        let level_0 = LevelSize::of(engine, Family::Objects, 0);
+        let is_paused = Backlog::of(engine).pauses_transfers;
+        self.change_to(self.lowered(level_0, is_paused), engine)
     }
 
-    fn without_ingestions(engine: &Engine) -> Self {
-        let files = engine.db.live_files().unwrap_or_default().into_iter();
-        let level_0 = files
-            .filter(|file| file.level == 0 && file.column_family_name == Family::Objects.name());
-        let sizes: Vec<usize> = level_0.map(|file| file.size).collect();
-        let is_crowded = sizes.len() > SLOWING_TABLES as usize / 2;
-        match is_crowded && sizes.iter().sum::<usize>() < DRAINING_BYTES_MAX {
-            true => Self::Draining,
-            false => Self::Normal,
+    /// The limits after one more quiet period.
+    fn lowered(self, LevelSize { tables, bytes }: LevelSize, is_paused: bool) -> Self {
+        let quiet_periods = match self {
+            Self::Normal => return self,
+            Self::Slowing if tables >= TableLimits::NORMAL.slowing => return self,
+            Self::Slowing => return Self::Normal,
+            _ if tables <= TableLimits::NORMAL.slowing / 2 => return Self::Normal,
+            _ if bytes >= DRAINING_BYTES_MAX => return Self::Slowing,
+            // The normal trigger would rank level 0 above the lower levels, for whose compaction the transfer may wait.
+            Self::Raised if is_paused => return self,
+            Self::Raised => 1,
+            Self::Draining { quiet_periods } => quiet_periods.saturating_add(1),
+        };
+        Self::Draining { quiet_periods }
+    }
+
+    fn throttles_compactions(self) -> bool {
+        match self {
+            Self::Normal | Self::Slowing => false,
+            Self::Raised => true,
+            Self::Draining { quiet_periods } => quiet_periods < THROTTLED_PERIODS_MAX,
         }
     }
 
     fn change_to(self, limits: Self, engine: &Engine) -> Self {
-        if limits == self {
-            return self;
-        }
-        engine.throttle.set_ingesting(limits != Self::Normal);
-        engine.throttle.set_leftover_tables(match limits {
-            Self::Draining => stats::tables_in(engine, 0),
-            Self::Normal | Self::Raised => 0,
-        });
-        if let Ok(handle) = engine.handle(Family::Objects, StoreOperation::Write) {
-            let [waiting, slowing, stopping] = limits.tables().map(|tables| tables.to_string());
+        engine
+            .throttle
+            .set_ingesting(limits.throttles_compactions());
+        let tables = limits.tables(engine.raised_limits);
+        if tables != self.tables(engine.raised_limits)
+            && let Ok(handle) = engine.handle(Family::Objects, StoreOperation::Write)
+        {
+            let [due, slowing, stopping] =
+                [tables.due, tables.slowing, tables.stopping].map(|tables| tables.to_string());
             let options = [
-                ("level0_file_num_compaction_trigger", &*waiting),
+                ("level0_file_num_compaction_trigger", &*due),
                 ("level0_slowdown_writes_trigger", &*slowing),
                 ("level0_stop_writes_trigger", &*stopping),
             ];
@@ -88,20 +136,63 @@ impl Limits {
         limits
     }
 
-    /// The table counts that trigger a compaction, slow writes down, and stop writes.
-    fn tables(self) -> [i32; 3] {
+    fn tables(self, raised: TableLimits) -> TableLimits {
+        let (due, stopping) = (TableLimits::NORMAL.due, raised.stopping);
         match self {
-            Self::Normal => [WAITING_TABLES, SLOWING_TABLES, STOPPING_TABLES],
-            Self::Raised => [
-                RAISED_WAITING_TABLES,
-                RAISED_SLOWING_TABLES,
-                RAISED_STOPPING_TABLES,
-            ],
-            Self::Draining => [
-                WAITING_TABLES,
-                RAISED_SLOWING_TABLES,
-                RAISED_STOPPING_TABLES,
-            ],
+            Self::Normal => TableLimits::NORMAL,
+            Self::Raised => raised,
+            Self::Draining { .. } => TableLimits { due, ..raised },
+            Self::Slowing => TableLimits {
+                stopping,
+                ..TableLimits::NORMAL
+            },
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::iter;
+
+    use super::*;
+
+    fn level_0(tables: u64, mebibytes: u64) -> LevelSize {
+        let bytes = mebibytes << 20;
+        LevelSize { tables, bytes }
+    }
+
+    #[test]
+    fn a_level_0_that_stays_crowded_is_throttled_for_two_minutes_and_stalls_no_write() {
+        let lowered = |last: &Limits| Some(last.lowered(level_0(17, 100), false));
+        let periods = || iter::successors(Some(Limits::Raised), lowered).take(100);
+        let throttled = periods().filter(|limits| limits.throttles_compactions());
+        assert_eq!(QUIET.as_secs() * throttled.count() as u64, 120);
+        let last = periods().last().unwrap();
+        assert!(matches!(last, Limits::Draining { .. }));
+        assert_eq!(last.lowered(level_0(16, 100), false), Limits::Normal);
+    }
+
+    #[test]
+    fn a_paused_transfer_keeps_the_limits_raised() {
+        let limits = Limits::Raised.lowered(level_0(288, 640), true);
+        assert_eq!(limits, Limits::Raised);
+    }
+
+    #[test]
+    fn clients_that_overfill_level_0_are_slowed_but_not_stopped_by_the_tables_of_a_transfer() {
+        let limits = Limits::Raised.lowered(level_0(290, 1024), true);
+        let tables = limits.tables(TableLimits::raised(None));
+        assert!(tables.slowing < 290 && 290 < tables.stopping, "{tables:?}");
+        assert_eq!(limits.lowered(level_0(100, 500), true), limits);
+        assert_eq!(limits.lowered(level_0(31, 2000), true), Limits::Normal);
+    }
+
+    #[test]
+    fn level_0_fits_into_the_limit_of_open_files() {
+        for files in 128..1000 {
+            let stopping = TableLimits::raised(Some(files)).stopping;
+            let open = tuning::open_tables_max(files);
+            assert!(stopping < open.into(), "{stopping} tables, {open} open");
         }
     }
 }

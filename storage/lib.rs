@@ -12,6 +12,7 @@
 
 mod commit;
 mod commit_number;
+mod compaction_backlog;
 mod compaction_throttle;
 mod compaction_urgency;
 mod cpu_yield;
@@ -26,6 +27,7 @@ mod health;
 mod ingestion;
 mod journal;
 mod level_0;
+mod level_size;
 mod library;
 mod log_check;
 mod loss;

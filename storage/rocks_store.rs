@@ -15,6 +15,7 @@ use cartwheel::store::{
 };
 
 use crate::commit::{COMMIT_QUEUE_MAX, Command, Committing, Queued};
+use crate::compaction_backlog::Backlog;
 use crate::disk_watch::DiskWatch;
 use crate::engine::Engine;
 use crate::health::Health;
@@ -272,7 +273,7 @@ impl ReplicaStore for RocksStore {
     }
 
     fn has_compaction_backlog(&self) -> bool {
-        crate::stats::has_backlog(&self.engine)
+        Backlog::of(&self.engine).pauses_transfers
     }
 
     fn disk_usage(&self) -> Option<DiskUsage> {

@@ -24,19 +24,13 @@ pub(crate) fn of(engine: &Engine, commits: CommitStats) -> StoreStats {
 }
 
 /// The number of tables in a level, over all column families.
-pub(crate) fn tables_in(engine: &Engine, level: usize) -> u64 {
+fn tables_in(engine: &Engine, level: usize) -> u64 {
     engine.property(&num_files_at_level(level)).sum()
 }
 
 /// Whether RocksDB delays or stops writes.
 pub(crate) fn is_stalled(engine: &Engine) -> bool {
     first(engine, IS_WRITE_STOPPED) > 0 || first(engine, ACTUAL_DELAYED_WRITE_RATE) > 0
-}
-
-/// Whether a compaction is due and level 0 is crowded.
-pub(crate) fn has_backlog(engine: &Engine) -> bool {
-    let mut pending = engine.property(ESTIMATE_PENDING_COMPACTION_BYTES);
-    tables_in(engine, 0) >= engine.throttle.backlog_tables() && pending.any(|bytes| bytes > 0)
 }
 
 fn first(engine: &Engine, name: &PropName) -> u64 {

@@ -8,6 +8,7 @@ use rocksdb::{
 };
 
 use crate::compaction_throttle::CompactionThrottle;
+use crate::level_0::TableLimits;
 use crate::packs;
 
 #[derive(Clone, Copy, Debug)]
@@ -43,16 +44,8 @@ fn memtable_bytes(family: Family, objects: usize) -> usize {
     }
 }
 
-/// The number of level-0 tables that trigger a compaction. RocksDB's default of four compacts the same records twice as
-/// often, which adds an eighth to the time per record written. Reads skip these tables by their Bloom filters.
-pub(crate) const WAITING_TABLES: i32 = 8;
-
 /// The level-0 trigger for packs is lower than for records: a compaction holds one pack per table in memory.
 const WAITING_PACK_TABLES: i32 = 4;
-
-/// The level-0 table counts at which writes slow down, and stop. A restart adds up to sixteen small tables.
-pub(crate) const SLOWING_TABLES: i32 = 32;
-pub(crate) const STOPPING_TABLES: i32 = 48;
 
 /// One memtable is filled while two are flushed, so that one slow flush does not stall writes.
 const MEMTABLES_MAX: i32 = 3;
@@ -130,11 +123,13 @@ pub(crate) fn bound_open_files(options: &mut Options, open_files_max: Option<u32
         return;
     };
     options.set_table_cache_num_shard_bits(TABLE_CACHE_SHARD_BITS);
-    // The limit excludes the log, the manifest, and the files of a flush and a compaction.
-    let files = files
-        .saturating_sub(FILES_BESIDE_TABLES)
-        .max(OPEN_TABLES_MIN);
-    options.set_max_open_files(i32::try_from(files).unwrap_or(i32::MAX));
+    options.set_max_open_files(i32::try_from(open_tables_max(files)).unwrap_or(i32::MAX));
+}
+
+/// The limit of RocksDB excludes the log, the manifest, and the files of a flush and a compaction.
+pub(crate) fn open_tables_max(open_files_max: u32) -> u32 {
+    let tables = open_files_max.saturating_sub(FILES_BESIDE_TABLES);
+    tables.max(OPEN_TABLES_MIN)
 }
 
 /// The families with their options; they share one block cache.
@@ -197,9 +192,9 @@ fn family_options(memtable_bytes: usize, cache: &Cache) -> Options {
     options.set_memtable_prefix_bloom_ratio(MEMTABLE_FILTER_SHARE);
     options.set_memtable_whole_key_filtering(true);
     options.set_max_write_buffer_number(MEMTABLES_MAX);
-    options.set_level_zero_file_num_compaction_trigger(WAITING_TABLES);
-    options.set_level_zero_slowdown_writes_trigger(SLOWING_TABLES);
-    options.set_level_zero_stop_writes_trigger(STOPPING_TABLES);
+    options.set_level_zero_file_num_compaction_trigger(TableLimits::NORMAL.due as i32);
+    options.set_level_zero_slowdown_writes_trigger(TableLimits::NORMAL.slowing as i32);
+    options.set_level_zero_stop_writes_trigger(TableLimits::NORMAL.stopping as i32);
     // Upper levels are not compressed: they hold a tenth of the data, and are soon compacted again.
     options.set_compression_type(DBCompressionType::None);
     options.set_bottommost_compression_type(DBCompressionType::Lz4);

@@ -154,7 +154,7 @@ pub trait ReplicaStore: Committer {
         None
     }
 
-    /// Whether a compaction is due and level 0 is crowded, so that transfers should pause. Cheaper than `stats`.
+    /// Whether level 0 is full, so that transfers should pause. Cheaper than `stats`.
     fn has_compaction_backlog(&self) -> bool {
         false
     }

@@ -8,6 +8,7 @@ use rocksdb::compaction_filter_factory::{CompactionFilterContext, CompactionFilt
 use tempfile::TempDir;
 
 use super::*;
+use crate::compaction_throttle::Urgency;
 use crate::directory;
 use crate::engine::Engine;
 use crate::ingestion::StagedFile;
@@ -49,7 +50,7 @@ fn a_task_keeps_a_quarter_of_its_speed_on_saturated_cores() {
     assert_eq!(task(Duration::from_millis(8)), (38, 404));
 }
 
-fn open(directory: &TempDir) -> Engine {
+pub(crate) fn open(directory: &TempDir) -> Engine {
     let resources = Resources {
         block_cache_bytes: 1 << 20,
         memtable_bytes: 4 << 20,
@@ -91,9 +92,10 @@ fn the_table_writer_and_background_reads_yield_and_foreground_reads_do_not() {
 }
 
 #[test]
-fn a_compaction_yields_only_while_the_limits_of_level_0_are_raised() {
+fn a_compaction_with_a_full_backlog_yields_only_while_the_limits_of_level_0_are_raised() {
     let directory = TempDir::new().unwrap();
     let engine = open(&directory);
+    engine.throttle.set_urgency(Urgency::Backlog(1.0));
     let mut compaction = engine.throttle.clone().create(CompactionFilterContext {
         is_full_compaction: false,
         is_manual_compaction: false,
