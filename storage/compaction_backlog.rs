@@ -3,8 +3,8 @@
 use cartwheel::store::Family;
 
 use crate::engine::Engine;
-use crate::level_0::TableLimits;
 use crate::level_size::LevelSize;
+use crate::table_limits::TableLimits;
 
 /// RocksDB compacts a level 0 of this size, whatever its number of tables (`max_bytes_for_level_base`).
 const DUE_BYTES: u64 = 256 << 20;
@@ -88,7 +88,7 @@ mod tests {
     fn the_backlog_of_rocksdb_pauses_a_transfer_until_level_0_is_compacted() {
         let directory = TempDir::new().unwrap();
         let mut engine = open(&directory);
-        engine.raised_limits = TableLimits::raised(Some(128));
+        engine.raised_limits = TableLimits::raised(Some(80));
         Limits::Normal.raise(&engine);
         let (db, objects) = (
             &engine.db,

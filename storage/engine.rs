@@ -22,9 +22,9 @@ use crate::cpu_yield::CpuYield;
 use crate::directory::Lock;
 use crate::ingestion::StagedFile;
 use crate::journal::Journal;
-use crate::level_0::TableLimits;
 use crate::packs::{self, PACKED, pack_of};
 use crate::synced_mark::{BEYOND_ALL, SyncedMark};
+use crate::table_limits::TableLimits;
 use crate::{OpenError, commit_number, dropped, log_check, table_check, tuning};
 
 /// The most bytes that RocksDB adds to a change in a batch, the batch's header included.
@@ -95,7 +95,9 @@ impl Engine {
         Ok(Self {
             db,
             throttle,
-            raised_limits: TableLimits::raised(resources.open_files_max),
+            raised_limits: TableLimits::raised(
+                resources.open_files_max.map(tuning::open_tables_max),
+            ),
             from_memory: tuning::from_memory(),
             from_disk: ReadOptions::default(),
             uncached: tuning::uncached(),

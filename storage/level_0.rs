@@ -11,7 +11,7 @@ use cartwheel::store::{Family, StoreOperation};
 use crate::compaction_backlog::Backlog;
 use crate::engine::Engine;
 use crate::level_size::LevelSize;
-use crate::tuning;
+use crate::table_limits::TableLimits;
 
 /// The limits are lowered by one step after this time without an ingestion. A rebalance at its floor ingests its
 /// tables about ten seconds apart.
@@ -23,42 +23,6 @@ const DRAINING_BYTES_MAX: u64 = 1 << 30;
 /// The throttle of a transfer's last compactions ends after this many quiet periods. Beside steady writes, throttled
 /// compactions could otherwise keep level 0 crowded for ever.
 const THROTTLED_PERIODS_MAX: u32 = 8;
-
-/// Numbers of tables in level 0, in rising order.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct TableLimits {
-    /// A compaction is due.
-    pub(crate) due: u64,
-    /// Transfers pause.
-    pub(crate) full: u64,
-    /// RocksDB slows writes down.
-    pub(crate) slowing: u64,
-    /// RocksDB stops writes.
-    pub(crate) stopping: u64,
-}
-
-impl TableLimits {
-    /// RocksDB's default trigger of four compacts the same records twice as often, which adds an eighth to the time per
-    /// record written. Reads skip these tables by their Bloom filters. A restart adds up to sixteen small tables.
-    pub(crate) const NORMAL: Self = Self {
-        due: 8,
-        full: 24,
-        slowing: 32,
-        stopping: 48,
-    };
-
-    /// A compaction opens all tables of level 0 at once, so a low limit of open files lowers the raised limits.
-    pub(crate) fn raised(open_files_max: Option<u32>) -> Self {
-        let open_tables = open_files_max.map_or(u32::MAX, tuning::open_tables_max);
-        let step = u64::from(open_tables / 12).clamp(5, 32);
-        Self {
-            due: 3 * step,
-            full: 9 * step,
-            slowing: 10 * step,
-            stopping: 11 * step,
-        }
-    }
-}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Limits {
@@ -185,14 +149,5 @@ mod tests {
         assert!(tables.slowing < 290 && 290 < tables.stopping, "{tables:?}");
         assert_eq!(limits.lowered(level_0(100, 500), true), limits);
         assert_eq!(limits.lowered(level_0(31, 2000), true), Limits::Normal);
-    }
-
-    #[test]
-    fn level_0_fits_into_the_limit_of_open_files() {
-        for files in 128..1000 {
-            let stopping = TableLimits::raised(Some(files)).stopping;
-            let open = tuning::open_tables_max(files);
-            assert!(stopping < open.into(), "{stopping} tables, {open} open");
-        }
     }
 }

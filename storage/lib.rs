@@ -43,6 +43,7 @@ mod stats;
 mod synced_mark;
 mod table_check;
 mod table_compression;
+mod table_limits;
 mod tuning;
 
 pub use directory::{holds_store, is_open};

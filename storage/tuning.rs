@@ -8,8 +8,8 @@ use rocksdb::{
 };
 
 use crate::compaction_throttle::CompactionThrottle;
-use crate::level_0::TableLimits;
 use crate::packs;
+use crate::table_limits::TableLimits;
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Resources {
