@@ -72,15 +72,15 @@ flips: setup ## flip bits on one node's disk, and check that the corruption does
 system-test: measure ## run real processes in network namespaces, under load and faults: TEST="matrix --runs 10", or TEST=--help
 	@$(TARGET)/measure/system-test --program $(TARGET)/measure/cartwheel $(TEST)
 
-sim: ## simulate clusters: RUNS=1000 seeds of each kind, FROM=101, or SEED=7 with its trace; KIND=bad-disks
-	cargo run --quiet --profile simulation -p cartwheel-simulation --bin campaign -- $(if $(SEED),--seed $(SEED),--runs $(or $(RUNS),100) --from $(or $(FROM),1)) $(if $(KIND),--kind $(KIND))
+sim: ## simulate the random mix: RUNS=1000 FROM=101, or SEED=7 with its trace; ONLY=Sets,Pause or WITHOUT=Panics
+	cargo run --quiet --profile simulation -p cartwheel-simulation --bin campaign -- $(if $(SEED),--seed $(SEED),--runs $(or $(RUNS),100) --from $(or $(FROM),1)) $(if $(ONLY),--only $(ONLY)) $(if $(WITHOUT),--without $(WITHOUT))
 
 sim-cases: setup ## run the directed scenarios with more seeds: RUNS=5; ONLY=hints filters by test name
 	CARTWHEEL_SEEDS=$(or $(RUNS),5) cargo test $(TESTED) --test simulation --test simulated $(ONLY)
 
-sim-short: setup ## simulate the first seeds of each kind, with the test build
+sim-short: setup ## simulate the first seeds of the random mix, with the test build
 	cargo build $(TESTED) --bin campaign
-	$(TARGET)/debug/campaign --runs 25
+	$(TARGET)/debug/campaign --runs 100
 
 golden: setup ## rewrite the golden files; any difference is a format change
 	CARTWHEEL_GOLDEN=rewrite cargo test $(TESTED) --test golden

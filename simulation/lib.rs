@@ -17,7 +17,7 @@
 //! | [`history`] | requests and replies, as the clients know them |
 //! | [`checker`] | what no history may show |
 //! | `cluster/`, `disk/`, `network/` | the nodes, and what is simulated around them |
-//! | [`campaign`] | many seeds of our own kinds of runs: `make sim` |
+//! | [`campaign`], [`Feature`] | the random mix of all workloads, commands and faults: `make sim` |
 //!
 //! # Faults
 //!
@@ -26,7 +26,7 @@
 //! | nodes | power cuts of one machine, a minority or all, with the loss of unsynced writes; killed processes; a second process on a copy of a directory |
 //! | the network | pairs that are cut, cut one way or held; a node alone, halves, a ring of majorities, two halves that share a node; slow links; connections that break in the middle of a frame |
 //! | machines | pauses, as by SIGSTOP; slow nodes; wall clocks that jump and drift |
-//! | disks | stuck and failing ones; unreadable and corrupt records; wiped, copied and rolled back stores |
+//! | disks | stuck and failing ones; unreadable and corrupt records; wiped, copied and rolled back stores; nodes that are lost for good |
 //! | actors | panics between two messages, and in the middle of their work |
 //! | clients | killed processes that start again and know nothing |
 //!
@@ -48,6 +48,7 @@ mod convergence;
 mod dice;
 mod disk;
 mod faults;
+mod feature;
 pub mod history;
 mod network;
 mod panics;
@@ -66,5 +67,6 @@ pub use clients::{
 pub use convergence::Alone;
 pub use dice::Dice;
 pub use faults::{Fault, FaultKind, KeyChoice, MachineFault, Mix, Pair, Planned, links};
+pub use feature::{Feature, Features};
 pub use report::Report;
 pub use simulation::{Simulation, millis, secs};

@@ -24,6 +24,9 @@ pub struct Progress {
     first_reads: Cell<bool>,
     /// The nodes that clients have asked to crash.
     pub crashes: RefCell<Vec<u64>>,
+    /// The nodes that clients have asked to start.
+    pub starts: RefCell<Vec<u64>>,
+    has_planned_faults: Cell<bool>,
 }
 
 impl Progress {
@@ -35,7 +38,19 @@ impl Progress {
             has_hints: Cell::new(false),
             first_reads: Cell::new(false),
             crashes: RefCell::default(),
+            starts: RefCell::default(),
+            has_planned_faults: Cell::new(true),
         }
+    }
+
+    /// Whether any fault is still to begin or to end.
+    pub fn tell_of_faults(&self, are_planned: bool) {
+        self.has_planned_faults.set(are_planned);
+    }
+
+    /// Whether all planned faults have ended.
+    pub fn are_faults_over(&self) -> bool {
+        !self.has_planned_faults.get()
     }
 
     /// A client is done.

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use crate::artifacts;
 use crate::checker::{Violation, check};
+use crate::feature::Features;
 use crate::history::History;
 
 /// What a run has shown.
@@ -14,6 +15,8 @@ pub struct Report {
     pub name: String,
     /// The seed, which gives this very run again.
     pub seed: u64,
+    /// The features of a run of the random mix.
+    pub features: Features,
     /// What happened, a line each, free of the machine's time.
     pub trace: Vec<String>,
     /// What the clients know.
@@ -36,6 +39,7 @@ impl Report {
         Self {
             name,
             seed,
+            features: Features::default(),
             trace: Vec::new(),
             violations: check(&history),
             history,
@@ -79,7 +83,16 @@ impl Report {
             Err(error) => format!("its history could not be written: {error}"),
         };
         let (name, seed) = (&self.name, self.seed);
-        format!("{name}, seed {seed}: {}\n{files}", complaints.join("\n  "))
+        let features = self
+            .features
+            .iter()
+            .next()
+            .map(|_| format!("\nits features are {}", self.features));
+        format!(
+            "{name}, seed {seed}: {}{}\n{files}",
+            complaints.join("\n  "),
+            features.unwrap_or_default()
+        )
     }
 
     /// Panics with all that is wrong and the seed, if anything is.

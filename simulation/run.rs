@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use cartwheel::bucket::Bucket;
-use cartwheel::failpoints::switch_read_repair;
+use cartwheel::failpoints::{allow_users_without_tls, switch_read_repair};
+use cartwheel::layout::LayoutState;
 use cartwheel::limits::N_DEFAULT;
 use cartwheel::store::Family;
 use cartwheel_actors::extension::Extension;
@@ -21,8 +22,9 @@ use crate::convergence::{Alone, compare_owners, compare_unread, switch_off};
 use crate::dice::Dice;
 use crate::disk::Disk;
 use crate::faults::{FaultInjector, Ledger, Replacements, plan};
+use crate::feature::Feature;
 use crate::history::SharedHistory;
-use crate::network::{LATENCY_MAX, Wires};
+use crate::network::{LATENCY_MAX, Outage, Tap, Wires};
 use crate::panics;
 use crate::progress::Progress;
 use crate::report::Report;
@@ -34,6 +36,7 @@ use crate::trace::Trace;
 pub fn run(mut simulation: Simulation) -> Report {
     panics::watch();
     let _switch = switch_off(&mut simulation);
+    allow_users_without_tls(simulation.features.has(Feature::Users));
     let clients = std::mem::take(&mut simulation.clients);
     let cluster = cluster(&simulation, clients.len());
     let mut sim = network(&simulation);
@@ -62,12 +65,14 @@ pub fn run(mut simulation: Simulation) -> Report {
     fault_injector.count_twins();
     count(&fault_injector);
     drop(fault_injector);
-    let history = cluster.history.take();
+    let mut history = cluster.history.take();
+    history.sent = cluster.tap.sent();
     let mut report = Report::new(simulation.name, simulation.seed, history);
     report.trace = cluster.trace.lines();
     report.failures = cluster.trace.failures();
     report.failures.extend(panics::unplanned());
     report.length = length;
+    report.features = simulation.features;
     if simulation.extensions_write_after.is_none() {
         report.readers = names_of(&simulation.extensions);
     }
@@ -99,6 +104,7 @@ fn cluster(simulation: &Simulation, clients: usize) -> Cluster {
         history,
         trace: Trace::default(),
         wires: Wires::default(),
+        tap: Tap::default(),
         members: MemberLists::default(),
         addresses: Addresses::default(),
         progress: Rc::new(Progress::new(clients)),
@@ -150,7 +156,15 @@ fn fault_injector(
     let history = cluster.history.clone();
     let placement = placement(simulation, &cluster.trace);
     history.borrow_mut().partition_bits = placement.partition_bits();
-    let disks: Vec<_> = (1..=nodes).map(empty).collect();
+    if simulation.has_latecomer {
+        cluster
+            .wires
+            .outages()
+            .begin(&name(nodes + 1), Outage::Power);
+    }
+    let disks: Vec<_> = (1..=nodes + u64::from(simulation.has_latecomer))
+        .map(empty)
+        .collect();
     FaultInjector {
         habitats: Vec::new(),
         twins: Vec::new(),
@@ -316,6 +330,22 @@ fn compare(fault_injector: &FaultInjector) {
             .fail("the member lists differ at the end".to_owned());
     }
     let history = fault_injector.history.borrow();
+    let newest = history.metadata.last().map(|(_, metadata)| metadata);
+    for (node, disk) in (1..)
+        .zip(&fault_injector.disks)
+        .filter(|(node, _)| !history.lost.contains(node))
+    {
+        let layout = disk
+            .layout()
+            .and_then(|layout| LayoutState::parse(&layout).ok());
+        if !history.commands.is_empty()
+            && layout.as_ref().map(|layout| &layout.epoch.metadata) != newest
+        {
+            fault_injector
+                .trace
+                .fail(format!("node {node} lacks the newest metadata at the end"));
+        }
+    }
     for key in &history.keys {
         if !history.last.contains_key(key) {
             fault_injector

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use cartwheel::store::{Family, StoredKey};
 use cartwheel::version::Record;
 use turmoil::Sim;
 
@@ -23,7 +24,12 @@ pub fn settle(sim: &mut Sim<'_>, fault_injector: &mut FaultInjector, within: Dur
         .iter()
         .map(|key| values_of(fault_injector, key))
         .collect();
-    while let Some(left) = keys.iter().find_map(|key| left_over(fault_injector, key)) {
+    let all = fault_injector.history.borrow().all_keys();
+    let left = |fault_injector: &FaultInjector| {
+        let left = all.iter().find_map(|key| left_over(fault_injector, key));
+        left.or_else(|| of_deleted_buckets(fault_injector))
+    };
+    while let Some(left) = left(fault_injector) {
         if sim.elapsed() > until {
             return fault_injector
                 .trace
@@ -60,6 +66,20 @@ fn values_of(fault_injector: &FaultInjector, key: &BucketKey) -> BTreeSet<String
         .into_iter()
         .flat_map(|owner| values(found(owner).as_ref()));
     all.map(|(_, name)| name).collect()
+}
+
+fn of_deleted_buckets(fault_injector: &FaultInjector) -> Option<String> {
+    let placement = fault_injector.ledger.placement();
+    (1..).zip(&fault_injector.disks).find_map(|(node, disk)| {
+        let image = disk.store.memory().snapshot();
+        let mut keys = image
+            .entries(Family::Objects)
+            .filter_map(|(key, _)| StoredKey::parse(key.clone()).ok());
+        let key = keys.find(|key| !placement.has_id(key.bucket()))?;
+        Some(format!(
+            "node {node} has a record of a deleted bucket: {key:?}"
+        ))
+    })
 }
 
 fn left_over(fault_injector: &FaultInjector, key: &BucketKey) -> Option<String> {

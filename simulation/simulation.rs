@@ -12,6 +12,7 @@ use crate::clients::{AUDITOR, ClientCode, ClientResult, Cluster};
 use crate::cluster::{Configure, is_of_node};
 use crate::convergence::Alone;
 use crate::faults::{Fault, Mix, Planned};
+use crate::feature::Features;
 use crate::report::Report;
 use crate::run::run;
 
@@ -78,6 +79,10 @@ pub struct Simulation {
     pub(crate) alone: Option<Alone>,
     pub(crate) strict: bool,
     pub(crate) step: Duration,
+    /// Whether one more node exists, which is off until a client starts it. No fault hits that node.
+    pub(crate) has_latecomer: bool,
+    /// The features of a run of the random mix.
+    pub(crate) features: Features,
 }
 
 impl Simulation {
@@ -103,6 +108,8 @@ impl Simulation {
             alone: None,
             strict: false,
             step: STEP,
+            has_latecomer: false,
+            features: Features::default(),
         }
     }
 

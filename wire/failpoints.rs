@@ -409,6 +409,7 @@ mod switched {
 
     thread_local! {
         static REPAIRS_READS: Cell<bool> = const { Cell::new(true) };
+        static ALLOWS_USERS: Cell<bool> = const { Cell::new(false) };
     }
 
     /// Switches read repair on or off for all nodes on this thread. Each simulated cluster has its own thread.
@@ -420,10 +421,27 @@ mod switched {
     pub fn repairs_reads() -> bool {
         REPAIRS_READS.get()
     }
+
+    /// Lets the nodes that start on this thread change users although they have no TLS, which is not simulated.
+    pub fn allow_users_without_tls(on: bool) {
+        ALLOWS_USERS.set(on);
+    }
+
+    pub fn allows_users_without_tls() -> bool {
+        ALLOWS_USERS.get()
+    }
 }
 
 #[cfg(feature = "failpoints")]
-pub use switched::{repairs_reads, switch_read_repair};
+pub use switched::{
+    allow_users_without_tls, allows_users_without_tls, repairs_reads, switch_read_repair,
+};
+
+/// Users always need TLS in a build without the feature.
+#[cfg(not(feature = "failpoints"))]
+pub const fn allows_users_without_tls() -> bool {
+    false
+}
 
 /// Read repair is always on in a build without the feature.
 #[cfg(not(feature = "failpoints"))]

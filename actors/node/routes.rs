@@ -46,7 +46,7 @@ impl Routes<'_> {
         let metadata = self.buckets(layouts.clone());
         UserAdmin {
             metadata: metadata.clone(),
-            has_tls: self.auth.is_on,
+            has_tls: self.auth.is_on || cartwheel::failpoints::allows_users_without_tls(),
             passwords: self.auth.passwords.clone(),
         }
         .routes(&mut router);

@@ -3,17 +3,22 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::Kind;
+use super::sometimes::{RUNS_FOR_SOMETIMES, SOMETIMES};
+use crate::feature::Feature;
 use crate::history::{History, Outcome};
 use crate::report::Report;
 
-/// What the runs of one kind have shown together.
+/// What the runs of a campaign have shown together.
 #[derive(Clone, Debug, Default)]
 pub struct Totals {
     /// How many runs there were.
     pub runs: u64,
     /// How long they were together, in simulated time.
     pub simulated: Duration,
+    /// How many runs had each feature.
+    pub features: BTreeMap<Feature, u64>,
+    /// The messages that clients have sent, and the fields of their writes: false for a field that was always empty.
+    pub sent: BTreeMap<String, bool>,
     /// How often each fault, or its end, came.
     pub faults: BTreeMap<&'static str, u64>,
     /// How many operations ended in each way.
@@ -33,25 +38,26 @@ impl Totals {
             self.red.insert(report.seed, report.explain());
         }
         self.count_operations(&report.history);
+        report
+            .features
+            .iter()
+            .for_each(|feature| *self.features.entry(feature).or_default() += 1);
+        for (path, is_set) in report.history.sent {
+            *self.sent.entry(path).or_default() |= is_set;
+        }
         sum(&mut self.faults, report.history.faults);
         sum(&mut self.happened, report.history.happened);
     }
 
-    /// Adds those of other runs.
-    pub fn merge(&mut self, other: Self) {
-        self.runs += other.runs;
-        self.simulated += other.simulated;
-        self.red.extend(other.red);
-        sum(&mut self.faults, other.faults);
-        sum(&mut self.operations, other.operations);
-        sum(&mut self.happened, other.happened);
-    }
-
-    /// What must happen sometimes in runs of a kind, and never did.
-    pub fn never_happened(&self, kind: Kind) -> Vec<&'static str> {
-        let sometimes = kind.sometimes(self.runs).into_iter();
-        let never = sometimes.filter(|what| !self.happened.contains_key(what));
-        never.collect()
+    /// What must happen sometimes in the random mix, and never did; nothing if the runs are too few to tell.
+    pub fn never_happened(&self) -> Vec<&'static str> {
+        let expected = SOMETIMES
+            .iter()
+            .copied()
+            .filter(|_| self.runs >= RUNS_FOR_SOMETIMES);
+        expected
+            .filter(|what| !self.happened.contains_key(what))
+            .collect()
     }
 
     fn count_operations(&mut self, history: &History) {

@@ -23,7 +23,9 @@
 //! What a buffered bucket may lose is in `promise.rs`.
 //! Where the last writer wins, `lww.rs` has the rule instead.
 //! What a listing may and must show is in `listing.rs`.
+//! Sets, counters, expiry and conditions are in `typed.rs`, and operator commands in `metadata.rs`.
 
+mod bucket_ids;
 mod contexts;
 mod covering;
 mod deletes;
@@ -32,8 +34,10 @@ mod endless;
 mod key;
 mod listing;
 mod lww;
+mod metadata;
 mod promise;
 mod repeated;
+mod typed;
 mod unrecorded;
 mod violation;
 
@@ -63,6 +67,9 @@ pub fn check(history: &History) -> Vec<Violation> {
         .into_iter()
         .flat_map(|(name, key)| check_key(history, name, key))
         .collect();
+    let ids = bucket_ids::BucketIds::of(history);
+    violations.extend(metadata::check(history, &ids));
+    violations.extend(typed::check(history, &ids));
     violations.extend(listing::check(history, &writes));
     violations.extend(ending::check(history, &writes));
     violations.extend(history.too_few.iter().cloned().map(Violation::TooFewPlaces));

@@ -52,6 +52,22 @@ pub enum Violation {
         /// Whether the reader's own context had seen it gone.
         own: bool,
     },
+    /// A value is shown after its time to live.
+    Expired {
+        /// The key.
+        key: BucketKey,
+        /// The value.
+        value: String,
+        /// When it was shown.
+        at: Duration,
+    },
+    /// An acknowledged change of the metadata was undone, had no effect, or took effect twice.
+    Undone {
+        /// What the metadata shows.
+        what: String,
+        /// When that was seen.
+        at: Duration,
+    },
     /// A value is shown beside one whose writer had seen it.
     FalseSibling {
         /// The key.

@@ -11,6 +11,7 @@ use futures::stream::TryStreamExt;
 
 use super::cluster::{ClientResult, Cluster};
 use super::recorded::{RecordedClient, RecordedGet};
+use super::typed_load::last_look;
 use crate::history::BucketKey;
 
 /// How often the auditor tries to read a key from all its owners before it says that it can't.
@@ -53,6 +54,7 @@ impl Auditor {
             for key in self.keys() {
                 self.see(&client, &name, &key).await;
             }
+            last_look(&self.cluster.named(&name), node).await;
             self.nothing_lingers(&client, node).await;
         }
         let nodes = nodes.iter().cycle().skip(1);

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cartwheel::bucket::Bucket;
+use cartwheel::node::NodeId;
 use cartwheel_actors::Members;
 use cartwheel_client::Client;
 
@@ -13,7 +14,7 @@ use super::recorded::{RecordedClient, Recorder};
 use crate::cluster::{Addresses, MemberLists, client_address, twin_address};
 use crate::dice::Dice;
 use crate::history::SharedHistory;
-use crate::network::{SimulatedConnect, Wires};
+use crate::network::{SimulatedConnect, Tap, Wires};
 use crate::progress::Progress;
 use crate::trace::{Trace, now};
 
@@ -42,6 +43,7 @@ pub struct Cluster {
     pub(crate) history: SharedHistory,
     pub(crate) trace: Trace,
     pub(crate) wires: Wires,
+    pub(crate) tap: Tap,
     pub(crate) members: MemberLists,
     pub(crate) addresses: Addresses,
     pub(crate) progress: Rc<Progress>,
@@ -67,8 +69,8 @@ impl Cluster {
     /// waits until that one serves.
     pub async fn client_of_twin(&self, node: u64, retries: u32) -> RecordedClient {
         let recorder = self.recorder(retries, true);
-        let endpoints = [twin_address(node)];
-        RecordedClient::new(self.connect(&endpoints, retries).await, recorder)
+        let endpoints = || vec![twin_address(node)];
+        RecordedClient::new(self.connect(endpoints, retries, None).await, recorder)
     }
 
     /// One whose operations are no news: they don't count as what must happen sometimes.
@@ -82,10 +84,28 @@ impl Cluster {
         retries: u32,
         counts: bool,
     ) -> RecordedClient {
-        let address = |node| client_address(&self.addresses, node);
-        let endpoints: Vec<String> = nodes.into_iter().map(address).collect();
         let recorder = self.recorder(retries, counts);
-        RecordedClient::new(self.connect(&endpoints, retries).await, recorder)
+        RecordedClient::new(
+            self.library_client(Vec::from_iter(nodes), retries, None)
+                .await,
+            recorder,
+        )
+    }
+
+    /// The client library without any recording, as soon as one of these nodes serves.
+    pub(crate) async fn library_client(
+        &self,
+        nodes: Vec<u64>,
+        retries: u32,
+        attempt_timeout: Option<Duration>,
+    ) -> Client {
+        let endpoints = || {
+            nodes
+                .iter()
+                .map(|node| client_address(&self.addresses, *node))
+                .collect()
+        };
+        self.connect(endpoints, retries, attempt_timeout).await
     }
 
     fn recorder(&self, retries: u32, counts: bool) -> Recorder {
@@ -100,19 +120,28 @@ impl Cluster {
         }
     }
 
-    async fn connect(&self, endpoints: &[String], retries: u32) -> Client {
+    async fn connect(
+        &self,
+        endpoints: impl Fn() -> Vec<String>,
+        retries: u32,
+        attempt_timeout: Option<Duration>,
+    ) -> Client {
         // Request ids come from it, so that no two clients may have the same.
         let number = self.history.borrow_mut().next_client();
         let entropy = format!("{} client {number}", self.name);
         loop {
             let builder = Client::builder()
-                .endpoints(endpoints)
+                .endpoints(endpoints())
                 .connect(SimulatedConnect {
                     host: self.host.clone(),
                     wires: self.wires.clone(),
+                    tap: self.tap.clone(),
                 })
                 .retries(retries)
                 .entropy(Dice::new(self.seed, &entropy));
+            let builder = attempt_timeout
+                .into_iter()
+                .fold(builder, |builder, timeout| builder.attempt_timeout(timeout));
             // The nodes are starting as well.
             match builder.build().await {
                 Ok(client) => return client,
@@ -181,6 +210,29 @@ impl Cluster {
     /// These nodes lose power in the next step, as by [`Fault::Crash`](crate::Fault::Crash), until all is healed.
     pub fn crash(&self, nodes: &[u64]) {
         self.progress.crashes.borrow_mut().extend(nodes);
+    }
+
+    /// Starts the node that has been off since the run began.
+    pub(crate) fn start_latecomer(&self) -> NodeId {
+        self.addresses.give_seeds(self.nodes + 1);
+        self.progress.starts.borrow_mut().push(self.nodes + 1);
+        NodeId(self.nodes + 1)
+    }
+
+    /// Notes the result of an operator's command, and counts the command if it has succeeded.
+    pub(crate) fn command<T>(
+        &self,
+        what: &'static str,
+        details: &str,
+        result: Result<T, cartwheel_client::Error>,
+    ) -> Option<T> {
+        match &result {
+            Ok(_) => self.happened(what),
+            Err(error) => self.note(&format!("{what} {details} has failed: {error}")),
+        }
+        result
+            .inspect(|_| self.note(&format!("{what} {details}")))
+            .ok()
     }
 
     /// Notes in the trace what happened.

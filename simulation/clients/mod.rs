@@ -3,22 +3,30 @@
 
 mod auditor;
 mod cluster;
+mod layout_commands;
 mod lives;
 mod many_keys;
+mod metadata_commands;
 mod notebook;
 mod operator;
 mod recorded;
+mod recovery;
+mod typed_client;
+mod typed_load;
+mod typed_worker;
 mod work;
 mod worker;
 mod writing;
 
 pub(crate) use auditor::{AUDITOR, Auditor, heal_always};
 pub use cluster::{ClientResult, Cluster};
+pub use layout_commands::{change_layouts, change_member};
 pub(crate) use lives::{ClientCode, Killer, Lives, end_the_rest};
 pub use notebook::Notebook;
-pub use operator::{change_layouts, change_member};
+pub(crate) use operator::operate;
 pub use recorded::{
     RecordedBucket, RecordedClient, RecordedDelete, RecordedDeleteBatch, RecordedGet,
     RecordedGetBatch, RecordedList, RecordedPut, RecordedPutBatch,
 };
+pub(crate) use typed_load::TypedLoad;
 pub use work::{Temper, work};

@@ -1,125 +1,176 @@
-//! An operator who lets nodes join, leave, join again, take each other's place, and have other capacities.
+//! The operators of the random mix, who send commands at the same time through different nodes.
 
 use std::time::Duration;
 
-use cartwheel::layout::Phase;
-use cartwheel::membership::MemberState;
-use cartwheel::message::client::{MemberChange, RingDescription, StagedChange};
-use cartwheel::node::NodeId;
-use cartwheel_client::{Client, Error};
+use bytes::Bytes;
+use cartwheel::message::client::{Founding, MetadataExport, SliceLeaves, SliceRead};
+use cartwheel_client::Client;
+use futures::future::join_all;
 
 use super::cluster::{ClientResult, Cluster};
+use super::layout_commands::change_layout;
+use super::metadata_commands::MetadataCommands;
+use super::recovery::recover;
+use super::typed_load::TypedLoad;
+use super::typed_worker::Workload;
 use crate::dice::Dice;
-use crate::simulation::millis;
+use crate::feature::{Feature, Features};
+use crate::simulation::{millis, secs};
 
-/// The time between two looks at the layout.
-const LOOK_EVERY: Duration = millis(250);
+/// The features that are commands, each with the longest time between two of an operator's commands.
+const COMMANDS: [(Feature, Duration); 8] = [
+    (Feature::BucketUpdates, millis(600)),
+    (Feature::Truncations, secs(6)),
+    (Feature::BucketDeletions, secs(8)),
+    (Feature::Users, secs(1)),
+    (Feature::JobSettings, secs(2)),
+    (Feature::Inspection, secs(2)),
+    (Feature::LayoutChanges, secs(2)),
+    (Feature::Cancel, secs(6)),
+];
 
-/// The pause of the operator before a change.
-const PAUSE_MIN_MS: u64 = 400;
+/// The operators for each kind of command.
+const RIVALS: u64 = 2;
 
-/// The most that it pauses longer.
-const PAUSE_MAX_MS: u64 = 1_200;
-
-/// Changes the layout again and again, and waits until the last change is settled on all nodes.
-///
-/// If all nodes are active, one leaves or gets another capacity; else one that has left or is new joins, or takes the
-/// place of another one.
-pub async fn change_layouts(cluster: Cluster, until: Duration) -> ClientResult {
-    let mut dice = cluster.dice();
-    while cluster.now() < until {
-        // At first, too: clients create buckets then, and the members that leave might be too many for one.
-        let pause = PAUSE_MIN_MS + dice.below(PAUSE_MAX_MS);
-        cluster.sleep(millis(pause)).await;
-        let client = cluster.observer([dice.between(1, cluster.nodes())]).await;
-        let node = NodeId(dice.between(1, cluster.nodes()));
-        match change(&cluster, client.unrecorded(), node, &mut dice).await {
-            Ok((change, epoch)) => {
-                cluster.note(&format!("epoch {epoch}: {change}"));
-                cluster.happened("a layout that was changed");
+/// Creates the buckets of the typed workload, sends the commands of these features until a time, and recovers.
+pub async fn operate(
+    cluster: Cluster,
+    features: Features,
+    TypedLoad(load): TypedLoad,
+    until: Duration,
+) -> ClientResult {
+    create_buckets(&cluster, &load, until).await;
+    let commands = COMMANDS
+        .into_iter()
+        .filter(|(feature, _)| features.has(*feature));
+    let operators = commands.flat_map(|command| (0..RIVALS).map(move |rival| (command, rival)));
+    let operators = operators.map(async |((feature, pause_max), rival)| {
+        let cluster = cluster.named(format!("{} of {feature} {rival}", cluster.name()));
+        let mut dice = cluster.dice();
+        let pause_ms_max = pause_max.as_millis() as u64 * dice.between(1, 4);
+        loop {
+            let next = cluster.now() + millis(dice.below(pause_ms_max));
+            if next >= until {
+                return;
             }
-            Err(error) => cluster.note(&error.to_string()),
+            cluster.until(next).await;
+            if let Some(client) = connect(&cluster, &mut dice).await {
+                let commands = MetadataCommands {
+                    cluster: &cluster,
+                    client: &client,
+                    load: &load,
+                };
+                send(feature, &features, &commands, &mut dice).await;
+            }
         }
+    });
+    join_all(operators).await;
+    if features.has(Feature::Recovery) {
+        recover(&cluster, &load).await;
     }
-    settled(&cluster).await;
     Ok(())
 }
 
-async fn change(
-    cluster: &Cluster,
-    client: &Client,
-    node: NodeId,
+async fn create_buckets(cluster: &Cluster, load: &Workload, until: Duration) {
+    let mut dice = cluster.dice();
+    for bucket in &load.buckets {
+        while cluster.now() < until && !cluster.history.borrow().has_bucket(bucket.name()) {
+            if let Some(client) = connect(cluster, &mut dice).await
+                && (MetadataCommands {
+                    cluster,
+                    client: &client,
+                    load,
+                })
+                .create_bucket(*bucket)
+                .await
+            {
+                break;
+            }
+            cluster.sleep(millis(100)).await;
+        }
+    }
+}
+
+/// A client of two nodes, whose retries may overtake their first attempts.
+async fn connect(cluster: &Cluster, dice: &mut Dice) -> Option<Client> {
+    let serving = cluster.serving();
+    let mut nodes = vec![*dice.pick(&serving), *dice.pick(&serving)];
+    nodes.dedup();
+    let attempt_timeout = millis(*dice.pick(&[400, 2_000]));
+    tokio::time::timeout(
+        secs(1),
+        cluster.library_client(nodes, 4, Some(attempt_timeout)),
+    )
+    .await
+    .ok()
+}
+
+async fn send(
+    feature: Feature,
+    features: &Features,
+    commands: &MetadataCommands<'_>,
     dice: &mut Dice,
-) -> Result<(String, u64), Error> {
-    let known = client.cluster().await?;
-    let mut members = known.members.iter();
-    let away = members.find(|member| member.state != MemberState::Active);
-    let (away, is_simple) = (away.map(|away| away.node), dice.below(3) > 0);
-    let change = match (away, is_simple) {
-        (Some(new), false) => {
-            let (old, is_lost) = (node, false);
-            Err(StagedChange::Replace { old, new, is_lost })
-        }
-        (None, false) => {
-            let capacity = if dice.below(2) == 0 { 1 } else { 3 };
-            Err(StagedChange::Capacity { node, capacity })
-        }
-        (Some(node), true) => Ok((node, MemberState::Active)),
-        (None, true) => Ok((node, MemberState::Leaving)),
+) {
+    let MetadataCommands {
+        cluster, client, ..
+    } = *commands;
+    let cancel = async || {
+        cluster.history.borrow_mut().may_have_cancelled = true;
+        cluster.command("command: cancel", "", client.cancel_layout().await);
     };
-    let text = format!("{change:?}");
-    let kind = match change {
-        Ok((_, MemberState::Active)) => "a node that joined",
-        Ok(_) => "a node that left",
-        Err(StagedChange::Replace { .. }) => "a node that was replaced",
-        Err(_) => "a capacity that was changed",
-    };
-    match change {
-        Ok((node, state)) => client.change_member(MemberChange { node, state }).await?,
-        Err(change) => client.stage_layout(change).await?,
-    };
-    let epoch = client.force_layout().await?.epoch;
-    cluster.happened(kind);
-    Ok((text, epoch))
-}
-
-async fn commit(client: &Client, change: MemberChange) -> Result<u64, Error> {
-    client.change_member(change).await?;
-    Ok(client.force_layout().await?.epoch)
-}
-
-/// Lets a node join or leave, through whichever node can, and returns the ring once that is settled on all nodes.
-pub async fn change_member(cluster: &Cluster, node: NodeId, state: MemberState) -> RingDescription {
-    let (change, mut operator) = (MemberChange { node, state }, 0);
-    loop {
-        operator = operator % cluster.nodes() + 1;
-        let client = cluster.observer([operator]).await;
-        if let Err(error) = commit(client.unrecorded(), change).await {
-            cluster.note(&format!("{node} does not become {state:?}: {error}"));
-        }
-        settled(cluster).await;
-        if let Ok(ring) = client.unrecorded().ring().await {
-            let is_member = ring.members.iter().any(|member| member.node == node);
-            if is_member == (state == MemberState::Active) {
-                return ring;
+    match feature {
+        Feature::BucketUpdates => commands.update_bucket(dice).await,
+        Feature::Truncations => commands.truncate_bucket(dice).await,
+        Feature::BucketDeletions => commands.delete_bucket(dice).await,
+        Feature::Users => commands.change_user(dice).await,
+        Feature::JobSettings => commands.change_any_job(dice).await,
+        Feature::Inspection => inspect(cluster, client).await,
+        Feature::Cancel => cancel().await,
+        _ => {
+            // A change can be cancelled only for some rounds of gossip.
+            if change_layout(cluster, client, dice).await.is_some()
+                && features.has(Feature::Cancel)
+                && dice.one_in(2)
+            {
+                cluster.sleep(millis(dice.below(400))).await;
+                cancel().await;
             }
         }
     }
 }
 
-/// Waits until every node follows the same layout, and nothing moves.
-pub async fn settled(cluster: &Cluster) {
-    loop {
-        let mut views = Vec::new();
-        for node in 1..=cluster.nodes() {
-            let client = cluster.observer([node]).await;
-            let described = client.unrecorded().cluster().await;
-            views.push(described.ok().map(|cluster| cluster.view));
-        }
-        let is_purgeable = views[0].is_some_and(|view| view.phase == Phase::Stable);
-        if is_purgeable && views.iter().all(|view| *view == views[0]) {
-            return;
-        }
-        cluster.sleep(LOOK_EVERY).await;
-    }
+/// These requests may fail during faults. A run fails if one makes an actor panic, or leaves something behind.
+async fn inspect(cluster: &Cluster, client: &Client) {
+    let (bucket, (partition, n)) = (client.bucket("default"), (0, 3));
+    let read = SliceRead {
+        partition,
+        n,
+        leaves: (0, 1024),
+        after: Bytes::new(),
+        bytes_max: 1_000,
+    };
+    let leaves = SliceLeaves { partition, n };
+    let _ = futures::join!(
+        client.hints(),
+        client.repair(),
+        client.repair_now(),
+        client.jobs(),
+        client.users()
+    );
+    let _ = futures::join!(
+        client.plan_layout(),
+        client.layout_history(),
+        client.bucket_sizes()
+    );
+    let _ = futures::join!(
+        bucket.locate("key-0"),
+        bucket.tombstone("key-0"),
+        client.ask(&Founding {})
+    );
+    let _ = futures::join!(
+        client.ask(&MetadataExport {}),
+        client.ask(&read),
+        client.ask(&leaves)
+    );
+    cluster.happened("command: inspection");
 }

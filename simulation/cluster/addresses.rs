@@ -32,6 +32,11 @@ impl Addresses {
         self.0.borrow_mut().seeded.insert(node);
     }
 
+    /// How often nodes have moved.
+    pub fn moves(&self) -> u16 {
+        self.0.borrow().moves.values().sum()
+    }
+
     pub fn has_seeds(&self, node: u64) -> bool {
         self.0.borrow().seeded.contains(&node)
     }

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
-use cartwheel::layout::{Layout, LayoutMember, LayoutState};
+use cartwheel::key::BucketId;
+use cartwheel::layout::{Layout, LayoutMember, LayoutState, Metadata};
 use cartwheel::node::NodeId;
 use cartwheel::ring::{Ring, Target};
 use cartwheel::store::StoredKey;
@@ -37,17 +38,31 @@ impl Placement {
 
     /// Learns of buckets, by name; those it knows stay what they are.
     pub fn learn(&mut self, buckets: &BTreeMap<String, Arc<Bucket>>) {
-        let known = self.ring.buckets().count();
-        let news = buckets.values().filter(|_| known < buckets.len());
+        let news = buckets
+            .values()
+            .filter(|bucket| self.ring.bucket(&bucket.name).is_err());
         let news: Vec<Bucket> = news.map(|bucket| Bucket::clone(bucket)).collect();
         news.into_iter().for_each(|bucket| self.ring.insert(bucket));
     }
 
-    /// Follows a layout that is newer than the own one.
-    pub fn follow(&mut self, state: LayoutState) {
-        if state.view() > self.ring.layout().view() {
-            self.ring = self.ring.with_layout(Layout::new(state));
-        }
+    /// Follows a layout that is newer than the own one. Returns the layout's metadata if its revision is new.
+    pub fn follow(&mut self, state: LayoutState) -> Option<Metadata> {
+        let own = self.ring.layout().state();
+        let state = own.heard(state)?;
+        let metadata =
+            (state.epoch.revision() > own.epoch.revision()).then(|| state.epoch.metadata.clone());
+        self.ring = self.ring.with_layout(Layout::new(state));
+        metadata
+    }
+
+    /// Whether a key's bucket exists.
+    pub fn has(&self, key: &BucketKey) -> bool {
+        self.ring.bucket(&key.bucket).is_ok()
+    }
+
+    /// Whether a bucket has this id.
+    pub fn has_id(&self, id: BucketId) -> bool {
+        self.ring.bucket_of(id).is_some()
     }
 
     /// The nodes that own a key.

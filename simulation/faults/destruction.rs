@@ -11,9 +11,11 @@ use crate::disk::values;
 use crate::history::BucketKey;
 
 impl FaultInjector {
-    pub(super) fn wipe(&mut self, sim: &mut Sim<'_>, node: u64) {
+    /// Returns false if the node only loses power, since its keys can't bear the loss.
+    pub(super) fn wipe(&mut self, sim: &mut Sim<'_>, node: u64) -> bool {
         self.crash(sim, node);
-        if self.ledger.allows_all(node) {
+        let is_allowed = self.ledger.allows_all(node);
+        if is_allowed {
             // Without seeds, the sole founder of a cluster that has grown would found another one.
             let is_sole_founder = node == 1 && self.habitats[0].founding == 1;
             if is_sole_founder && self.disk(node).layout().is_some() {
@@ -25,6 +27,16 @@ impl FaultInjector {
                 fault_injector.disk(node).store.memory().wipe();
             });
             self.history.borrow_mut().happened("a store that was wiped");
+        }
+        is_allowed
+    }
+
+    pub(super) fn destroy(&mut self, sim: &mut Sim<'_>, node: u64) {
+        if self.wipe(sim, node) {
+            self.history.borrow_mut().lost.insert(node);
+            self.history
+                .borrow_mut()
+                .happened("a node that was destroyed");
         }
     }
 
@@ -80,7 +92,7 @@ impl FaultInjector {
     }
 
     pub(super) fn corrupt_one(&mut self, node: u64, key: &KeyChoice, at: usize) {
-        let key = key.of(&self.history.borrow().keys);
+        let key = key.of(&self.history.borrow().all_keys());
         if let Some(key) = key {
             self.corrupt(node, &key, at);
         }
@@ -115,7 +127,7 @@ impl FaultInjector {
     }
 
     pub(super) fn unreadable(&mut self, node: u64, key: &KeyChoice, times: u32) {
-        let key = key.of(&self.history.borrow().keys);
+        let key = key.of(&self.history.borrow().all_keys());
         if let Some(key) = key.filter(|key| self.ledger.allows(node, key)) {
             self.ledger.damage(node, &key);
             let stored = self.ledger.placement().stored(&key);

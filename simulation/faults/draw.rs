@@ -5,6 +5,7 @@ use std::time::Duration;
 use cartwheel::store::StoreOperation;
 
 use super::machine::MachineFault;
+use super::mix::Mix;
 use super::{Fault, FaultKind, KeyChoice, Pair, Planned, links, shapes};
 use crate::dice::Dice;
 
@@ -26,9 +27,13 @@ const DOWN: Duration = Duration::from_millis(100);
 /// How often a record can't be read, at most.
 const FAILED_READS_MAX: u64 = 3;
 
+/// The error of a clock that was set in the wrong time zone.
+const CLOCK_ERROR_MS: i64 = 7_200_000;
+
 /// What an episode is drawn from.
 pub struct Drawing<'a> {
     pub dice: &'a mut Dice,
+    pub mix: &'a Mix,
     pub nodes: u64,
     /// The nodes first, then the clients.
     pub hosts: &'a [String],
@@ -82,7 +87,49 @@ impl Drawing<'_> {
             FaultKind::Unreadable => vec![(at, self.unreadable())],
             FaultKind::Ambush => self.ambush(at),
             FaultKind::KillClient => self.kill(at),
+            FaultKind::Move
+            | FaultKind::LongOutage
+            | FaultKind::LongClockError
+            | FaultKind::Destroy => self.absence(kind, at),
         }
+    }
+
+    /// The faults that outlast the detection of failures, or need an operator.
+    fn absence(&mut self, kind: FaultKind, at: Duration) -> Vec<Planned> {
+        let node = self.node();
+        let restart = Fault::Restart(vec![node]);
+        let (begin, end) = match (kind, self.dice.below(4)) {
+            (FaultKind::Move, _) => return self.while_it_lasts(at, Fault::Move(node), restart),
+            (FaultKind::Destroy, _) => {
+                return self.while_it_lasts(at, Fault::Destroy(node), restart);
+            }
+            (FaultKind::LongClockError, choice) => {
+                let node = self.mix.only_clock_of.unwrap_or(node);
+                let jump = MachineFault::JumpClock(if choice < 2 {
+                    -CLOCK_ERROR_MS
+                } else {
+                    CLOCK_ERROR_MS
+                });
+                (
+                    Fault::Machine(node, jump),
+                    Fault::Machine(node, MachineFault::SetClockRight),
+                )
+            }
+            (_, 0) => (Fault::Kill(vec![node]), restart),
+            (_, 1) => (Fault::Crash(vec![node]), restart),
+            (_, 2) => (
+                Fault::Machine(node, MachineFault::Pause),
+                Fault::Machine(node, MachineFault::RunAgain),
+            ),
+            _ => (
+                Fault::Cut(self.around(node)),
+                Fault::Mend(self.around(node)),
+            ),
+        };
+        vec![
+            (at, begin),
+            (self.mix.ends().saturating_sub(self.length()).max(at), end),
+        ]
     }
 
     fn partition(&mut self, kind: FaultKind, at: Duration) -> Vec<Planned> {
@@ -166,7 +213,11 @@ impl Drawing<'_> {
         at: Duration,
         (begin, end): (MachineFault, MachineFault),
     ) -> Vec<Planned> {
-        let node = self.node();
+        let only = self
+            .mix
+            .only_clock_of
+            .filter(|_| end == MachineFault::SetClockRight);
+        let node = only.unwrap_or_else(|| self.node());
         self.while_it_lasts(at, Fault::Machine(node, begin), Fault::Machine(node, end))
     }
 

@@ -60,6 +60,9 @@ impl FaultInjector {
         if !crashes.is_empty() {
             self.make(sim, &Fault::Crash(crashes));
         }
+        for node in self.progress.starts.take() {
+            self.restart(sim, node);
+        }
         let due = self.planned.partition_point(|(at, _)| *at <= now);
         for (_, fault) in self.planned.drain(..due).collect::<Vec<_>>() {
             self.make(sim, &fault);
@@ -68,6 +71,7 @@ impl FaultInjector {
             self.look_at = now + LOOK_EVERY;
             self.look(now);
         }
+        self.progress.tell_of_faults(!self.planned.is_empty());
         if self.planned.is_empty() && self.progress.is_work_done() {
             self.heal(sim);
             self.progress.heal(now);
@@ -97,7 +101,7 @@ impl FaultInjector {
 
     /// Follows new buckets and layouts.
     fn learn(&mut self, now: Duration) {
-        if let Some(epoch) = self.ledger.learn() {
+        if let Some(epoch) = self.ledger.learn(now) {
             let failure = format!("at {now:?} nodes follow different layouts of epoch {epoch}");
             self.trace.fail(failure);
         }
@@ -137,7 +141,8 @@ impl FaultInjector {
             Fault::SpeedUpLinks(pairs, latency) => {
                 self.link(sim, pairs, LinkFault::SpeedUp(*latency));
             }
-            Fault::Wipe(node) => self.wipe(sim, *node),
+            Fault::Wipe(node) => _ = self.wipe(sim, *node),
+            Fault::Destroy(node) => self.destroy(sim, *node),
             Fault::Move(node) => self.move_node(sim, *node),
             Fault::CopyDisk(node) => self.disk(*node).copy(),
             Fault::RollBack(node) => self.roll_back(sim, *node),

@@ -60,39 +60,66 @@ pub enum FaultKind {
     Ambush,
     /// The process of a client dies and begins anew.
     KillClient,
+    /// The process of a node is killed, and starts again with other ports.
+    Move,
+    /// Once in a run, a node is down, paused or cut off until about the end of the faults.
+    LongOutage,
+    /// Once in a run, a wall clock is two hours off until about the end of the faults.
+    LongClockError,
+    /// Once in a run, a node is lost for good, and has to be force-removed.
+    Destroy,
 }
 
 impl FaultKind {
+    /// Every kind.
+    pub const ALL: [Self; 31] = [
+        Self::CrashOne,
+        Self::CrashAll,
+        Self::CrashMinority,
+        Self::KillOne,
+        Self::Cut,
+        Self::CutOneWay,
+        Self::Break,
+        Self::Isolate,
+        Self::Halves,
+        Self::MajorityRing,
+        Self::Bridge,
+        Self::Hold,
+        Self::SlowLinks,
+        Self::Pause,
+        Self::SlowNode,
+        Self::SlowDisk,
+        Self::ClockJump,
+        Self::ClockDrift,
+        Self::Wipe,
+        Self::RollBack,
+        Self::OpenTwice,
+        Self::FailWrite,
+        Self::FailSync,
+        Self::Corrupt,
+        Self::Unreadable,
+        Self::Ambush,
+        Self::KillClient,
+        Self::Move,
+        Self::LongOutage,
+        Self::LongClockError,
+        Self::Destroy,
+    ];
+
     /// Whether acknowledged records are lost, so that somebody must heal them meanwhile.
     pub fn destroys(self) -> bool {
-        match self {
-            Self::CrashOne
-            | Self::CrashMinority
-            | Self::CrashAll
-            | Self::KillOne
-            | Self::Cut
-            | Self::CutOneWay
-            | Self::Break
-            | Self::Isolate
-            | Self::Halves
-            | Self::MajorityRing
-            | Self::Bridge
-            | Self::Hold
-            | Self::SlowLinks
-            | Self::Pause
-            | Self::SlowNode
-            | Self::SlowDisk
-            | Self::ClockJump
-            | Self::ClockDrift
-            | Self::KillClient
-            | Self::OpenTwice => false,
-            Self::Wipe
-            | Self::RollBack
-            | Self::FailWrite
-            | Self::FailSync
-            | Self::Corrupt
-            | Self::Unreadable
-            | Self::Ambush => true,
-        }
+        use FaultKind::*;
+        matches!(
+            self,
+            Wipe | RollBack | FailWrite | FailSync | Corrupt | Unreadable | Ambush | Destroy
+        )
+    }
+
+    /// Whether the fault comes once in a run, whatever its weight.
+    pub fn is_lasting(self) -> bool {
+        matches!(
+            self,
+            Self::LongOutage | Self::LongClockError | Self::Destroy
+        )
     }
 }

@@ -52,13 +52,18 @@ impl Ledger {
 
     /// Learns of the buckets that were created since, and of changes of the layout. Returns the number of an epoch for
     /// which nodes follow different layouts.
-    pub fn learn(&mut self) -> Option<u64> {
-        let layouts = self.changed_layouts();
-        let newest = layouts.iter().max_by_key(|layout| layout.view());
-        if let Some(newest) = newest {
-            self.placement.follow(newest.clone());
+    pub fn learn(&mut self, now: Duration) -> Option<u64> {
+        let mut layouts = self.changed_layouts();
+        layouts.sort_by_key(|layout| layout.epoch.revision());
+        for layout in &layouts {
+            let metadata = self.placement.follow(layout.clone());
+            self.history
+                .borrow_mut()
+                .metadata
+                .extend(metadata.map(|metadata| (now, metadata)));
         }
         self.placement.learn(&self.history.borrow().buckets);
+        self.open.retain(|key, _| self.placement.has(key));
         let epochs = layouts.into_iter().map(|layout| layout.epoch);
         let mut epochs = epochs.filter(|epoch| {
             let known = self.epochs.entry((epoch.lineage.id(), epoch.revision()));
@@ -99,9 +104,10 @@ impl Ledger {
 
     /// The keys of which a node has a copy to lose.
     pub fn held_by(&self, node: u64) -> Vec<BucketKey> {
-        let history = self.history.borrow();
-        let held = history.keys.iter().filter(|key| self.holds(node, key));
-        held.cloned().collect()
+        let keys = self.history.borrow().all_keys();
+        keys.into_iter()
+            .filter(|key| self.holds(node, key))
+            .collect()
     }
 
     /// An owner may have acknowledged what it has lost since; a fallback that has no record has given it

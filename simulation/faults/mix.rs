@@ -24,6 +24,8 @@ pub struct Mix {
     weights: BTreeMap<FaultKind, u64>,
     panics: bool,
     until: Duration,
+    pub(super) pause_max: Duration,
+    pub(super) only_clock_of: Option<u64>,
 }
 
 impl Mix {
@@ -33,6 +35,8 @@ impl Mix {
             weights: BTreeMap::new(),
             panics: false,
             until: UNTIL,
+            pause_max: Duration::from_millis(1_500),
+            only_clock_of: None,
         }
     }
 
@@ -105,6 +109,18 @@ impl Mix {
         self
     }
 
+    /// The longest time from one fault to the next: 1.5 s unless told otherwise, and at least 0.2 s.
+    pub fn pause_max(mut self, pause_max: Duration) -> Self {
+        self.pause_max = pause_max.max(Duration::from_millis(200));
+        self
+    }
+
+    /// All faults of clocks hit this node.
+    pub fn only_clock_of(mut self, node: u64) -> Self {
+        self.only_clock_of = Some(node);
+        self
+    }
+
     /// Whether any of them loses acknowledged records.
     pub fn destroys(&self) -> bool {
         let mut weights = self.weights.iter();
@@ -122,15 +138,21 @@ impl Mix {
         }
     }
 
-    /// One of the kinds; none if there are none.
+    /// The kinds that come once.
+    pub(crate) fn lasting(&self) -> impl Iterator<Item = FaultKind> {
+        let weights = self.weights.iter();
+        weights.filter_map(|(kind, weight)| (kind.is_lasting() && *weight > 0).then_some(*kind))
+    }
+
+    /// One of the other kinds; none if there are none.
     pub(crate) fn draw(&self, dice: &mut Dice) -> Option<FaultKind> {
-        let all: u64 = self.weights.values().sum();
+        let mut weights = self.weights.iter().filter(|(kind, _)| !kind.is_lasting());
+        let all: u64 = weights.clone().map(|(_, weight)| weight).sum();
         let mut left = if all > 0 {
             dice.below(all)
         } else {
             return None;
         };
-        let mut weights = self.weights.iter();
         weights.find_map(|(kind, weight)| match left.checked_sub(*weight) {
             Some(rest) => {
                 left = rest;

@@ -85,6 +85,8 @@ pub enum Fault {
     SpeedUpLinks(Vec<Pair>, Duration),
     /// A node loses power and its disk; it is down until it is restarted.
     Wipe(u64),
+    /// A node loses power and its disk, and never starts again.
+    Destroy(u64),
     /// The process of a node is killed. It is down until it is restarted, with other ports, and with the other nodes as
     /// its seeds. Clients that are created from now on know its new address.
     Move(u64),
@@ -172,6 +174,7 @@ impl Fault {
             Self::SlowLinks(..) => "slow links",
             Self::SpeedUpLinks(..) => "speed up links",
             Self::Wipe(_) => "wipe",
+            Self::Destroy(_) => "destroy",
             Self::Move(_) => "move",
             Self::CopyDisk(_) => "copy",
             Self::RollBack(_) => "roll back",
@@ -230,6 +233,7 @@ impl Fault {
                 pairs.flat_map(|(a, b)| [a, b]).collect()
             }
             Self::Wipe(node)
+            | Self::Destroy(node)
             | Self::Move(node)
             | Self::CopyDisk(node)
             | Self::RollBack(node)

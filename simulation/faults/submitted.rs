@@ -25,6 +25,9 @@ impl FaultInjector {
                 self.replacements.note(&key, &stored, &record);
                 let mut history = self.history.borrow_mut();
                 history.learns(record.history(), at, owner);
+                if !history.buckets.contains_key(&*key.bucket) {
+                    continue;
+                }
                 if history.conflict(&key) == ConflictRule::Lww {
                     for version in record.versions() {
                         let name = name_of_version(version);

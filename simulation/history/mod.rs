@@ -1,6 +1,7 @@
 //! What the clients of a run know: all that the checker judges by.
 
 mod bucket_key;
+mod command;
 mod context_digest;
 mod damage;
 mod dropped_ids;
@@ -10,6 +11,8 @@ mod names;
 mod operation;
 mod page;
 mod read;
+mod span;
+mod typed;
 mod write;
 
 use std::cell::RefCell;
@@ -20,9 +23,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cartwheel::bucket::Bucket;
+use cartwheel::layout::Metadata;
 use cartwheel::version::{self, ConflictRule, Dot, Stamp};
 
 pub use bucket_key::{BucketKey, DEFAULT};
+pub use command::{Command, GRANTED_BUCKET, Setting};
 pub use context_digest::ContextDigest;
 pub use damage::Damage;
 pub use dropped_ids::DroppedIds;
@@ -32,6 +37,8 @@ pub(crate) use names::{NAME, name_of};
 pub use operation::{Asked, Ended};
 pub use page::{Excerpt, Page};
 pub use read::Read;
+pub use span::{NEVER, Span};
+pub use typed::{Sees, Shows, Takes, TypedBucket, TypedRead, TypedWrite};
 pub use write::{Outcome, Write};
 
 /// The versions of a key, by what decides between them, each with the name of its value; a delete
@@ -47,6 +54,20 @@ pub struct History {
     pub reads: Vec<Read>,
     /// Pages of listings, in the order in which they were asked.
     pub pages: Vec<Page>,
+    /// The writes of the typed workload, in the order in which they were asked.
+    pub typed_writes: Vec<TypedWrite>,
+    /// The reads of the typed workload, in the order in which they ended.
+    pub typed_reads: Vec<TypedRead>,
+    /// The keys of the typed workload.
+    pub typed_keys: BTreeSet<BucketKey>,
+    /// The commands that change the metadata, in the order in which they were asked.
+    pub commands: Vec<Command>,
+    /// The metadata of the newest layout on any disk, each time that layout has changed.
+    pub metadata: Vec<(Duration, Metadata)>,
+    /// Whether an operator has asked for a cancellation, which may have got only some votes.
+    pub(crate) may_have_cancelled: bool,
+    /// The messages that clients have sent, and the fields of their writes: false for a field that was always empty.
+    pub sent: BTreeMap<String, bool>,
     /// The number of leading bits of a key's hash that name its partition.
     pub partition_bits: u8,
     /// The number of nodes.
@@ -61,7 +82,7 @@ pub struct History {
     pub buckets: BTreeMap<String, Arc<Bucket>>,
     /// Every key that was asked for, but for those that no node takes.
     pub keys: BTreeSet<BucketKey>,
-    /// The nodes that have heard that they were declared lost: they never serve again.
+    /// The nodes that were destroyed, or have heard that they were force-removed: they never serve again.
     pub lost: BTreeSet<u64>,
     /// The times in which owners lacked what they had acknowledged.
     pub damages: Vec<Damage>,
@@ -106,6 +127,33 @@ impl History {
     /// Notes that something happened that must happen sometimes.
     pub fn happened(&mut self, what: &'static str) {
         *self.happened.entry(what).or_default() += 1;
+    }
+
+    /// Whether the newest layout has a bucket that a client has created.
+    pub(crate) fn has_bucket(&self, name: &str) -> bool {
+        let mut buckets = self
+            .metadata
+            .last()
+            .into_iter()
+            .flat_map(|(_, metadata)| &metadata.buckets);
+        buckets.any(|bucket| bucket.name == name)
+    }
+
+    /// The keys of the typed workload whose buckets exist.
+    pub(crate) fn existing_typed_keys(&self) -> impl Iterator<Item = BucketKey> {
+        self.typed_keys
+            .iter()
+            .filter(|key| self.has_bucket(&key.bucket))
+            .cloned()
+    }
+
+    /// The keys of both workloads that have a place in the ring.
+    pub(crate) fn all_keys(&self) -> BTreeSet<BucketKey> {
+        self.keys
+            .iter()
+            .cloned()
+            .chain(self.existing_typed_keys())
+            .collect()
     }
 
     /// Whether fallbacks count for the quorums of a bucket.

@@ -4,6 +4,7 @@ mod connecting;
 mod link_ledger;
 mod links;
 mod outages;
+mod tap;
 mod wires;
 
 use std::io;
@@ -19,6 +20,7 @@ use turmoil::net::TcpListener;
 pub use link_ledger::LinkFault;
 pub use links::Links;
 pub use outages::Outage;
+pub use tap::Tap;
 use wires::Wire;
 pub use wires::Wires;
 
@@ -100,18 +102,20 @@ pub struct SimulatedConnect {
     pub host: String,
     /// The connections of the run.
     pub wires: Wires,
+    /// Reads what the clients send.
+    pub tap: Tap,
 }
 
 impl Connect for SimulatedConnect {
     fn connect(&self, endpoint: &str) -> BoxFuture<'static, io::Result<Streams>> {
         let (host, wires) = (self.host.clone(), self.wires.clone());
-        let endpoint = endpoint.to_owned();
+        let (endpoint, tap) = (endpoint.to_owned(), self.tap.clone());
         Box::pin(async move {
             let wire = wires.connect(&host, &endpoint).await?;
             let (read, write) = split(wire);
             Ok(Streams {
                 read: Box::new(read),
-                write: Box::new(write),
+                write: Box::new(tap.on(write)),
             })
         })
     }

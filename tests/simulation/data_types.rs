@@ -1,6 +1,6 @@
 //! Bucket changes, expiry, ordered keys, conditions, sets and counters.
 
-use crate::cases::{data_types, data_types_under_faults};
+use crate::cases::data_types;
 use crate::seeds::seeds;
 
 #[test]
@@ -57,15 +57,6 @@ fn an_add_wins_over_a_concurrent_remove_and_a_removed_element_stays_out() {
 fn a_counter_loses_no_increment_when_its_versions_are_folded() {
     for seed in seeds() {
         data_types::of_a_counter_across_restarts(seed)
-            .run()
-            .assert_clean();
-    }
-}
-
-#[test]
-fn all_types_keep_their_promises_under_random_faults_and_layout_changes() {
-    for seed in seeds() {
-        data_types_under_faults::and_layout_changes(seed)
             .run()
             .assert_clean();
     }

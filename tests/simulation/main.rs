@@ -1,4 +1,4 @@
-//! Campaigns over a few seeds of each kind of run, and runs of one's own.
+//! The first seeds of the random mix, and directed scenarios.
 
 mod absent_owners;
 mod broken_connections;
@@ -16,7 +16,6 @@ mod first_scenario;
 mod frozen_peers;
 mod growing;
 mod hints;
-mod invariants;
 mod jobs;
 mod joining;
 mod layout_changes;
@@ -24,6 +23,7 @@ mod leaving;
 mod link_faults;
 mod lost_majorities;
 mod members;
+mod mix;
 mod moves;
 mod operator_faults;
 mod peer_states;

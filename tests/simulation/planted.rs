@@ -2,28 +2,40 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use Shown::{By, In};
+use Shown::{In, InMix, With};
 use cartwheel::failpoints::{PlantedBug, plant};
-use cartwheel_simulation::campaign::{
-    ANTI_ENTROPY_ALONE, BAD_DISKS, CHANGING_LAYOUTS, Kind, THREE_NODES,
-};
+use cartwheel_simulation::campaign::{simulation, simulation_with};
 use cartwheel_simulation::checker::Violation;
+use cartwheel_simulation::{FaultKind, Feature};
 use cartwheel_simulation::{Report, Simulation};
 
 #[expect(dead_code, reason = "the suite `simulation` runs the other cases")]
 mod cases;
 
-/// The first of these seeds that turns a check red is enough.
+/// The seeds of a scenario or of chosen features, and those of the whole mix. The first red one is enough.
 const SEEDS_MAX: u64 = 20;
+const MIX_SEEDS_MAX: u64 = 200;
 
-/// What shows a bug: a kind of run, or a case.
+/// What shows a bug.
 enum Shown {
-    By(Kind),
+    /// The random mix, with the features that its seeds draw.
+    InMix,
+    /// Puts and gets under everyday faults, with these further features.
+    With(&'static [Feature]),
+    /// A directed scenario.
     In(fn(u64) -> Simulation),
 }
 
+const BAD_DISKS: &[Feature] = &[
+    Feature::Fault(FaultKind::Wipe),
+    Feature::Fault(FaultKind::RollBack),
+    Feature::Fault(FaultKind::Corrupt),
+    Feature::Fault(FaultKind::Unreadable),
+    Feature::Fault(FaultKind::Ambush),
+];
+
 /// Each bug, and what shows it soonest.
-const BUGS: [(PlantedBug, Shown); 112] = [
+const BUGS: &[(PlantedBug, Shown)] = &[
     (
         PlantedBug::LoseFoldedIncrements,
         In(cases::data_types::of_a_counter_across_restarts),
@@ -100,7 +112,7 @@ const BUGS: [(PlantedBug, Shown); 112] = [
         PlantedBug::TrustAClosedOrigin,
         In(cases::returning_stores::after_their_origins_were_closed),
     ),
-    (PlantedBug::ConfirmAnyLeaf, By(THREE_NODES)),
+    (PlantedBug::ConfirmAnyLeaf, With(&[])),
     (
         PlantedBug::TrustAReplacedStore,
         In(cases::lost_stores::that_were_replaced),
@@ -141,12 +153,12 @@ const BUGS: [(PlantedBug, Shown); 112] = [
         PlantedBug::PullOverlappingNodes,
         In(cases::full_trees::simulation),
     ),
-    (PlantedBug::KeepTheDedupIds, By(THREE_NODES)),
+    (PlantedBug::KeepTheDedupIds, With(&[])),
     (
         PlantedBug::KeepTheCovered,
         In(cases::clocks::of_a_backup_from_before_a_forgotten_delete),
     ),
-    (PlantedBug::JoinTheClockOfTheEnd, By(THREE_NODES)),
+    (PlantedBug::JoinTheClockOfTheEnd, With(&[])),
     (
         PlantedBug::CloseWithoutTheFence,
         In(cases::clocks::of_an_origin_with_a_write_in_flight),
@@ -167,7 +179,7 @@ const BUGS: [(PlantedBug, Shown); 112] = [
         PlantedBug::ForgetWithoutTheAway,
         In(cases::deletes::that_an_owner_misses),
     ),
-    (PlantedBug::JoinTheClockFirst, By(THREE_NODES)),
+    (PlantedBug::JoinTheClockFirst, With(&[])),
     (
         PlantedBug::JoinTheClockFirst,
         In(cases::bulk_transfers::from_diverged_owners),
@@ -196,8 +208,15 @@ const BUGS: [(PlantedBug, Shown); 112] = [
         PlantedBug::CloseWhatIsInUse,
         In(cases::clocks::of_an_origin_in_use),
     ),
-    (PlantedBug::SettleAboveTheFloor, By(BAD_DISKS)),
-    (PlantedBug::ReadBeforeTheCopy, By(CHANGING_LAYOUTS)),
+    (PlantedBug::SettleAboveTheFloor, With(BAD_DISKS)),
+    (
+        PlantedBug::ReadBeforeTheCopy,
+        With(&[
+            Feature::Fallbacks,
+            Feature::LayoutChanges,
+            Feature::Recovery,
+        ]),
+    ),
     (
         PlantedBug::RetireByTheLayout,
         In(cases::layouts::whose_old_owner_has_missed_writes),
@@ -234,9 +253,12 @@ const BUGS: [(PlantedBug, Shown); 112] = [
         PlantedBug::CountZonesTogether,
         In(cases::zones::that_are_cut_off),
     ),
-    (PlantedBug::OverlookTheLastChild, By(ANTI_ENTROPY_ALONE)),
-    (PlantedBug::AnswerALaterStamp, By(THREE_NODES)),
-    (PlantedBug::LeaveOutTheLeaves, By(THREE_NODES)),
+    (
+        PlantedBug::OverlookTheLastChild,
+        With(&[Feature::Fallbacks, Feature::AntiEntropyAlone]),
+    ),
+    (PlantedBug::AnswerALaterStamp, With(&[])),
+    (PlantedBug::LeaveOutTheLeaves, With(&[])),
     (
         PlantedBug::StandInWithoutAHint,
         In(cases::fallbacks::of_all_owners),
@@ -290,18 +312,18 @@ const BUGS: [(PlantedBug, Shown); 112] = [
         PlantedBug::KeepTheLosers,
         In(cases::last_writers::on_both_sides_of_a_cut),
     ),
-    (PlantedBug::StampAMerge, By(BAD_DISKS)),
+    (PlantedBug::StampAMerge, With(BAD_DISKS)),
     (
         PlantedBug::ListOtherBuckets,
         In(cases::listings::of_two_buckets),
     ),
-    (PlantedBug::OverfillAPage, By(THREE_NODES)),
+    (PlantedBug::OverfillAPage, With(&[])),
     (
         PlantedBug::MissThePartition,
         In(cases::listings::of_one_owner),
     ),
-    (PlantedBug::WaitForTheAnswer, By(THREE_NODES)),
-    (PlantedBug::DrawFromTooFewIds, By(THREE_NODES)),
+    (PlantedBug::WaitForTheAnswer, With(&[])),
+    (PlantedBug::DrawFromTooFewIds, With(&[])),
     (
         PlantedBug::ListOneOwner,
         In(cases::listings::of_what_was_missed),
@@ -310,7 +332,7 @@ const BUGS: [(PlantedBug, Shown); 112] = [
         PlantedBug::SkipBehindAFullPage,
         In(cases::listings::of_what_was_missed),
     ),
-    (PlantedBug::AnswerABatchAsItComes, By(THREE_NODES)),
+    (PlantedBug::AnswerABatchAsItComes, With(&[])),
     (
         PlantedBug::WaitForTheDead,
         In(cases::dead_clients::simulation),
@@ -334,7 +356,7 @@ const BUGS: [(PlantedBug, Shown); 112] = [
         PlantedBug::StampByTheClockAlone,
         In(cases::wrong_stamps::in_a_context),
     ),
-    (PlantedBug::KeepTheLowerStamp, By(THREE_NODES)),
+    (PlantedBug::KeepTheLowerStamp, With(&[])),
     (PlantedBug::TakeNoCredits, In(cases::credits::of_one_peer)),
     (
         PlantedBug::OneBudgetForAll,
@@ -348,14 +370,14 @@ const BUGS: [(PlantedBug, Shown); 112] = [
         PlantedBug::TakeAnythingForACorrupt,
         In(cases::corruption::simulation),
     ),
-    (PlantedBug::SkipTheSync, By(THREE_NODES)),
-    (PlantedBug::DropASibling, By(THREE_NODES)),
-    (PlantedBug::LastWriterWins, By(THREE_NODES)),
+    (PlantedBug::SkipTheSync, With(&[])),
+    (PlantedBug::DropASibling, With(&[])),
+    (PlantedBug::LastWriterWins, With(&[])),
     (
         PlantedBug::AnswerUnsynced,
         In(cases::unsynced_answers::simulation),
     ),
-    (PlantedBug::ContextOfAnotherKey, By(THREE_NODES)),
+    (PlantedBug::ContextOfAnotherKey, With(&[])),
     (
         PlantedBug::ForgetTheRequestId,
         In(cases::retries::of_a_kept_value),
@@ -380,11 +402,11 @@ const BUGS: [(PlantedBug, Shown); 112] = [
         PlantedBug::ReuseOperationIds,
         In(cases::late_answers::simulation),
     ),
-    (PlantedBug::AnswerBeforeTheRepair, By(THREE_NODES)),
-    (PlantedBug::LeaveTheCorrupt, By(BAD_DISKS)),
-    (PlantedBug::AcknowledgeBeforeWrite, By(THREE_NODES)),
-    (PlantedBug::SkipTheOverlay, By(THREE_NODES)),
-    (PlantedBug::ReuseAnOrigin, By(THREE_NODES)),
+    (PlantedBug::AnswerBeforeTheRepair, With(&[])),
+    (PlantedBug::LeaveTheCorrupt, With(BAD_DISKS)),
+    (PlantedBug::AcknowledgeBeforeWrite, With(&[])),
+    (PlantedBug::SkipTheOverlay, With(&[])),
+    (PlantedBug::ReuseAnOrigin, With(&[])),
 ];
 
 /// All that no history may show, by name.
@@ -401,23 +423,28 @@ macro_rules! kinds_of_violations {
 }
 
 kinds_of_violations! {
-    Lost Resurrected Invented Missed CameBack FalseSibling OwnSibling TakenBlind TwoValues Older WrongStamp
+    Lost Resurrected Expired Undone Invented Missed CameBack FalseSibling OwnSibling TakenBlind TwoValues Older WrongStamp
     StampBehind StampAhead NotListed WronglyListed ListedTwice ListedOutOfOrder PageTooLong
     IncompleteElsewhere EndlessPage DotTwice Endless TooFewPlaces
 }
 
 /// One test for all, because what is planted is planted for the whole process.
 #[test]
-fn every_planted_bug_is_found_within_twenty_seeds_and_all_of_them_show_every_violation() {
+fn every_planted_bug_is_found_and_all_of_them_show_every_violation() {
     let (mut unnoticed, mut shown) = (Vec::new(), BTreeSet::new());
     let chosen = std::env::var("CARTWHEEL_BUG").ok();
     let chosen = chosen.and_then(|name| PlantedBug::of_name(&name));
     for (bug, by) in BUGS
-        .into_iter()
+        .iter()
         .filter(|(bug, _)| chosen.is_none_or(|c| c == *bug))
     {
-        plant(Some(bug));
-        let red = (1..=SEEDS_MAX).find_map(|seed| Some((seed, red(&by, seed)?)));
+        plant(Some(*bug));
+        let seeds = if matches!(by, InMix) {
+            MIX_SEEDS_MAX
+        } else {
+            SEEDS_MAX
+        };
+        let red = (1..=seeds).find_map(|seed| Some((seed, red(by, seed)?)));
         plant(None);
         match red {
             Some((seed, report)) => {
@@ -439,7 +466,21 @@ fn every_planted_bug_is_found_within_twenty_seeds_and_all_of_them_show_every_vio
 /// The report of a run that shows what it must not.
 fn red(shown: &Shown, seed: u64) -> Option<Report> {
     let report = match shown {
-        By(kind) => kind.simulation(seed),
+        InMix => simulation(seed),
+        With(features) => {
+            use FaultKind::*;
+            let faults = [
+                CrashOne, CrashAll, KillOne, Cut, Hold, Break, Isolate, Pause, SlowDisk, ClockJump,
+                KillClient,
+            ];
+            let gc = seed.is_multiple_of(2).then_some(Feature::TombstoneGc);
+            let everyday = faults
+                .map(Feature::Fault)
+                .into_iter()
+                .chain([Feature::Values, Feature::Panics])
+                .chain(gc);
+            simulation_with(seed, &everyday.chain(features.iter().copied()).collect())
+        }
         In(case) => case(seed),
     };
     let report = report.run();

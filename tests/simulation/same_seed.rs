@@ -5,36 +5,51 @@ use std::process::Command;
 use std::sync::Mutex;
 use std::{env, fs};
 
-use cartwheel_simulation::campaign::{BAD_DISKS, FIVE_BAD_DISKS, FIVE_NODES, run_all};
+use cartwheel_simulation::campaign::{campaign, simulation_with};
 use cartwheel_simulation::history::{Outcome, json_lines};
+use cartwheel_simulation::{Feature, Simulation};
 
 /// Where a process of our own is to write its trace to.
 const TRACE_FILE: &str = "CARTWHEEL_TRACE_FILE";
 
-#[test]
-fn the_same_seed_gives_the_same_trace() {
-    for kind in [FIVE_NODES, BAD_DISKS] {
-        let first = kind.simulation(7).run();
-        let writes = first.history.writes.iter();
-        let acknowledged = writes.filter(|write| write.outcome() == Outcome::Acknowledged);
-        assert!(acknowledged.count() > 100);
-        let again = kind.simulation(7).run();
-        let mut lines = first.trace.iter().zip(&again.trace).enumerate();
-        assert_eq!(lines.find(|(_, (a, b))| a != b), None);
-        assert_eq!(first.trace, again.trace);
-        assert_ne!(first.trace, kind.simulation(8).run().trace);
-    }
+/// A run with every workload, command and fault that doesn't make it long.
+fn busy(seed: u64) -> Simulation {
+    use Feature::*;
+    let left_out = [
+        HintsAlone,
+        ReadRepairAlone,
+        AntiEntropyAlone,
+        ManyPartitions,
+        TombstoneGc,
+    ];
+    let is_wanted = |feature: &Feature| {
+        !left_out.contains(feature) && !matches!(feature, Fault(kind) if kind.is_lasting())
+    };
+    simulation_with(seed, &Feature::all().filter(is_wanted).collect())
 }
 
 #[test]
-fn runs_on_two_threads_at_once_are_as_they_are_alone() {
+fn the_same_seed_gives_the_same_trace_on_two_threads_at_once() {
+    let first = busy(7).run();
+    let acknowledged = first
+        .history
+        .writes
+        .iter()
+        .filter(|write| write.outcome() == Outcome::Acknowledged);
+    assert!(acknowledged.count() > 100);
     let traces = Mutex::new(Vec::new());
-    let runs = [(FIVE_NODES, 7), (FIVE_NODES, 7)];
-    run_all(&runs, 2, |_, report| {
-        traces.lock().unwrap().push(report.trace)
-    });
-    let alone = FIVE_NODES.simulation(7).run().trace;
-    assert_eq!(traces.into_inner().unwrap(), [alone.clone(), alone]);
+    campaign(
+        0..2,
+        2,
+        |_| busy(7),
+        |report| traces.lock().unwrap().push(report.trace.clone()),
+    );
+    for again in traces.into_inner().unwrap() {
+        let mut lines = first.trace.iter().zip(&again).enumerate();
+        assert_eq!(lines.find(|(_, (a, b))| a != b), None);
+        assert_eq!(first.trace, again);
+    }
+    assert_ne!(first.trace, busy(8).run().trace);
 }
 
 #[test]
@@ -64,7 +79,7 @@ fn writes_a_trace() {
     let Some(file) = env::var_os(TRACE_FILE).map(PathBuf::from) else {
         return;
     };
-    let report = FIVE_BAD_DISKS.simulation(7).run();
+    let report = busy(7).run();
     let trace = report.trace.join("\n") + "\n" + &json_lines(&report.history);
     fs::write(file, trace).unwrap();
 }

@@ -7,7 +7,8 @@ use std::io::{self, Write};
 use std::process::ExitCode;
 use std::thread::available_parallelism;
 
-use cartwheel_simulation::campaign::{Kind, campaign};
+use cartwheel_simulation::campaign::{campaign, simulation_with};
+use cartwheel_simulation::{Feature, Features, Simulation};
 use clap::Parser;
 use indicatif::{ProgressBar, ProgressStyle};
 
@@ -17,8 +18,8 @@ use summary::Summary;
 #[derive(Parser)]
 #[command(name = "campaign")]
 struct Arguments {
-    /// How many seeds of each kind of run.
-    #[arg(long, default_value_t = 60)]
+    /// How many seeds.
+    #[arg(long, default_value_t = 100)]
     runs: u64,
     /// The first of them. Long campaigns can go on where the last one has ended.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=u64::MAX / 2))]
@@ -26,10 +27,13 @@ struct Arguments {
     /// One seed alone, and all that happens in it on stdout.
     #[arg(long, conflicts_with_all = ["runs", "from"])]
     seed: Option<u64>,
-    /// The kinds of runs, with commas between them; an unknown name lists all. Without it those in which the layout
-    /// stays.
-    #[arg(long, value_parser = kind, value_delimiter = ',')]
-    kind: Vec<Kind>,
+    /// Exactly these features in every run, with commas between them; an unknown name lists all. Without it each seed
+    /// draws its own.
+    #[arg(long, value_delimiter = ',')]
+    only: Vec<Feature>,
+    /// Features to leave out, such as those that a failed seed may not need.
+    #[arg(long, value_delimiter = ',')]
+    without: Vec<Feature>,
     /// How many runs at a time; as many as there are cores unless told otherwise.
     #[arg(long)]
     jobs: Option<usize>,
@@ -37,17 +41,9 @@ struct Arguments {
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
-    let kinds: Vec<Kind> = match arguments.kind.is_empty() {
-        false => arguments.kind.clone(),
-        // Changes of the layout take several times as long.
-        true => Kind::ALL
-            .into_iter()
-            .filter(|kind| !kind.changes_layout)
-            .collect(),
-    };
     let clean = match arguments.seed {
-        Some(seed) => replay(&kinds, seed),
-        None => run(&kinds, &arguments),
+        Some(seed) => replay(arguments.simulation(seed)),
+        None => run(&arguments),
     };
     // A closed pipe is nobody who reads, and no failure of a run.
     match clean {
@@ -56,43 +52,52 @@ fn main() -> ExitCode {
     }
 }
 
-fn kind(name: &str) -> Result<Kind, String> {
-    let names = Kind::ALL.map(|kind| kind.name.replace(' ', "-"));
-    match names.iter().position(|known| known == name) {
-        Some(at) => Ok(Kind::ALL[at]),
-        None => Err(format!(
-            "no kind of run is called {name}: choose from {}",
-            names.join(", ")
-        )),
+impl Arguments {
+    fn simulation(&self, seed: u64) -> Simulation {
+        let features = if self.only.is_empty() {
+            Features::draw(seed)
+        } else {
+            self.only.iter().copied().collect()
+        };
+        simulation_with(
+            seed,
+            &features
+                .iter()
+                .filter(|feature| !self.without.contains(feature))
+                .collect(),
+        )
     }
 }
 
 /// Tells of one seed, free of the machine's time: two of them can be compared.
-fn replay(kinds: &[Kind], seed: u64) -> io::Result<bool> {
-    let mut out = io::stdout().lock();
-    let mut clean = true;
-    for kind in kinds {
-        let report = kind.simulation(seed).run();
-        writeln!(out, "{}, seed {seed}", kind.name)?;
-        for line in &report.trace {
-            writeln!(out, "{line}")?;
-        }
-        for complaint in report.complaints() {
-            writeln!(out, "WRONG: {complaint}")?;
-        }
-        clean &= report.is_clean();
+fn replay(simulation: Simulation) -> io::Result<bool> {
+    let (mut out, report) = (io::stdout().lock(), simulation.run());
+    writeln!(out, "seed {}, features {}", report.seed, report.features)?;
+    for line in &report.trace {
+        writeln!(out, "{line}")?;
     }
-    Ok(clean)
+    for complaint in report.complaints() {
+        writeln!(out, "WRONG: {complaint}")?;
+    }
+    Ok(report.is_clean())
 }
 
-fn run(kinds: &[Kind], arguments: &Arguments) -> io::Result<bool> {
+fn run(arguments: &Arguments) -> io::Result<bool> {
     let cores = available_parallelism().map_or(1, usize::from);
-    let bar = progress_bar(arguments.runs * kinds.len() as u64);
+    let bar = progress_bar(arguments.runs);
     let threads = arguments.jobs.unwrap_or(cores);
     let seeds = arguments.from..arguments.from.saturating_add(arguments.runs);
-    let totals = campaign(kinds, seeds, threads, || bar.inc(1));
+    let totals = campaign(
+        seeds,
+        threads,
+        |seed| arguments.simulation(seed),
+        |_| bar.inc(1),
+    );
     bar.finish_and_clear();
-    let summary = Summary::new(&totals, arguments.runs);
+    let summary = Summary::new(
+        &totals,
+        arguments.only.is_empty() && arguments.without.is_empty(),
+    );
     write!(io::stdout(), "{summary}")?;
     Ok(summary.is_clean())
 }

@@ -4,49 +4,42 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-use cartwheel_simulation::campaign::{Kind, SEEDS_FOR_SOMETIMES, Totals};
+use cartwheel_simulation::campaign::Totals;
 
 use crate::process_time::cpu;
 
 /// What a campaign tells at its end.
 pub struct Summary<'a> {
-    kinds: &'a [(Kind, Totals)],
-    all: Totals,
-    /// By kind, what must happen sometimes and never did.
-    never: Vec<(Kind, Vec<&'static str>)>,
+    all: &'a Totals,
+    /// What must happen sometimes and never did.
+    never: Vec<&'static str>,
     cpu: Duration,
 }
 
 impl<'a> Summary<'a> {
-    /// Of so many seeds of each kind.
-    pub fn new(kinds: &'a [(Kind, Totals)], seeds: u64) -> Self {
-        let mut all = Totals::default();
-        let mut never = Vec::new();
-        for (kind, totals) in kinds {
-            all.merge(totals.clone());
-            let missing = totals.never_happened(*kind);
-            if seeds >= SEEDS_FOR_SOMETIMES && !missing.is_empty() {
-                never.push((*kind, missing));
-            }
-        }
-        let cpu = cpu();
+    /// Only runs that draw from all features are expected to show everything.
+    pub fn new(all: &'a Totals, has_all_features: bool) -> Self {
+        let never = if has_all_features {
+            all.never_happened()
+        } else {
+            Vec::new()
+        };
         Self {
-            kinds,
             all,
             never,
-            cpu,
+            cpu: cpu(),
         }
     }
 
     /// Whether every run is clean, and what must happen sometimes has happened.
     pub fn is_clean(&self) -> bool {
-        let red = self.kinds.iter().map(|(_, totals)| totals.red.len());
-        self.never.is_empty() && red.sum::<usize>() == 0
+        self.never.is_empty() && self.all.red.is_empty()
     }
 }
 
 impl fmt::Display for Summary<'_> {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        list(out, "runs by feature", &self.all.features)?;
         list(out, "faults", &self.all.faults)?;
         list(out, "operations", &self.all.operations)?;
         list(out, "happened", &self.all.happened)?;
@@ -57,22 +50,14 @@ impl fmt::Display for Summary<'_> {
             out,
             "{runs} runs, {hours:.1} simulated hours, {ratio:.0} simulated seconds a second of CPU"
         )?;
-        for (kind, totals) in self.kinds {
-            for told in totals.red.values() {
-                writeln!(out, "RED {told}")?;
-            }
-            if !totals.red.is_empty() {
-                let seeds = totals.red.keys();
-                writeln!(
-                    out,
-                    "RED seeds of {}: {:?}",
-                    kind.name,
-                    Vec::from_iter(seeds)
-                )?;
-            }
+        for told in self.all.red.values() {
+            writeln!(out, "RED {told}")?;
         }
-        for (kind, missing) in &self.never {
-            writeln!(out, "RED {} never saw {}", kind.name, missing.join(", "))?;
+        if !self.all.red.is_empty() {
+            writeln!(out, "RED seeds: {:?}", Vec::from_iter(self.all.red.keys()))?;
+        }
+        if !self.never.is_empty() {
+            writeln!(out, "RED: no run saw {}", self.never.join(", "))?;
         }
         Ok(())
     }
@@ -81,7 +66,7 @@ impl fmt::Display for Summary<'_> {
 fn list(
     out: &mut fmt::Formatter<'_>,
     title: &str,
-    counts: &BTreeMap<&'static str, u64>,
+    counts: &BTreeMap<impl fmt::Display, u64>,
 ) -> fmt::Result {
     writeln!(out, "{title}")?;
     for (what, count) in counts {

@@ -7,7 +7,7 @@ pub mod clocks;
 pub mod corruption;
 pub mod credits;
 pub mod data_types;
-pub mod data_types_under_faults;
+
 pub mod dead_clients;
 pub mod deletes;
 pub mod dying_changes;

@@ -1,0 +1,164 @@
+//! The run of one seed: its features, each at a rate of its own.
+
+use std::iter;
+use std::ops::Range;
+use std::time::Duration;
+
+use futures::future::try_join;
+
+use super::policies::policies;
+use crate::clients::{ClientResult, Cluster, Notebook, Temper, TypedLoad, operate, work};
+use crate::convergence::Alone;
+use crate::dice::Dice;
+use crate::faults::{FaultKind, Mix};
+use crate::feature::{Feature, Features};
+use crate::simulation::{Simulation, millis, secs};
+
+/// The time between two exchanges of a node with fast tombstone GC.
+const REPAIR_INTERVAL_MS: u32 = 400;
+
+/// The time between two rounds of gossip: each phase of a layout change takes a few of them.
+const GOSSIP_MS: u32 = 100;
+
+/// The GC grace period with fast tombstone GC: clients retry a write for five seconds, and its coordinator may linger
+/// as long.
+const MAX_WRITE_AGE_MS: u32 = 10_000;
+
+/// The clients rest for this long after the faults, and then work on keys whose tombstones are purged.
+const REST: Duration = secs(30);
+const WORK_AGAIN: Duration = secs(2);
+
+/// The time in which origins are closed, and all tombstones and dedup ids are purged.
+const SETTLING: Duration = secs(180);
+
+/// The run of a seed with the features that the seed draws.
+pub fn simulation(seed: u64) -> Simulation {
+    simulation_with(seed, &Features::draw(seed))
+}
+
+/// The run of a seed with exactly these features.
+pub fn simulation_with(seed: u64, features: &Features) -> Simulation {
+    let simulation = cluster(seed, features).named("mix").at_most(secs(300));
+    let mix = faults(seed, features, simulation.all_nodes());
+    let (until, founding) = (mix.ends(), simulation.nodes);
+    let mut simulation = simulation.faults(mix);
+    let typed = TypedLoad::draw(seed, features, until);
+    for (name, temper) in [("patient", Temper::Patient), ("hasty", Temper::Hasty)] {
+        let (typed, notebook) = (typed.clone(), Notebook::default());
+        let shifts = features
+            .has(Feature::Values)
+            .then(|| shifts(until, features));
+        simulation = simulation.client(name, async move |cluster: Cluster| -> ClientResult {
+            let values = async {
+                match shifts {
+                    Some(shifts) => {
+                        work(
+                            cluster.clone(),
+                            temper,
+                            policies(seed, founding),
+                            shifts,
+                            notebook,
+                        )
+                        .await
+                    }
+                    None => Ok(()),
+                }
+            };
+            try_join(values, typed.work(&cluster, temper))
+                .await
+                .map(drop)
+        });
+    }
+    let features = features.clone();
+    simulation.client("operator", move |cluster| {
+        operate(cluster, features, typed, until)
+    })
+}
+
+fn cluster(seed: u64, features: &Features) -> Simulation {
+    let mut dice = Dice::new(seed, "cluster");
+    let alone = [
+        (Feature::HintsAlone, Alone::Hints),
+        (Feature::ReadRepairAlone, Alone::ReadRepair),
+        (Feature::AntiEntropyAlone, Alone::AntiEntropy),
+    ];
+    let alone = alone
+        .into_iter()
+        .find_map(|(feature, alone)| features.has(feature).then_some(alone));
+    let nodes = if features.has(Feature::Fallbacks) {
+        4 + dice.below(2)
+    } else {
+        3
+    };
+    let needs_a_spare =
+        features.has(Feature::LayoutChanges) || features.has(Feature::Fault(FaultKind::Destroy));
+    // With few partitions, some hold several keys, and a listing takes no more than its share of a run.
+    let partitions = if features.has(Feature::ManyPartitions) {
+        256
+    } else {
+        1 << dice.between(1, 6)
+    };
+    let (has_gc, gossips_fast) = (
+        features.has(Feature::TombstoneGc),
+        needs_a_spare || dice.one_in(2),
+    );
+    let mut simulation = Simulation::from_seed(seed)
+        .nodes(nodes)
+        .joining(needs_a_spare.into())
+        .zones(if features.has(Feature::Zones) {
+            2 + dice.below(2)
+        } else {
+            1
+        })
+        // Over long steps much arrives at once, and over short ones hardly anything does.
+        .step(millis(2 << dice.below(3)))
+        .configure(move |config| {
+            config.ring.partitions = partitions;
+            if gossips_fast {
+                config.gossip.round_ms = GOSSIP_MS;
+            }
+            if has_gc {
+                config.repair.interval_ms = REPAIR_INTERVAL_MS;
+                config.repair.max_write_age_ms = MAX_WRITE_AGE_MS;
+            }
+        });
+    simulation.alone = alone;
+    simulation.settles_within = has_gc.then_some(SETTLING);
+    simulation.has_latecomer = features.has(Feature::Recovery);
+    simulation.features = features.clone();
+    simulation
+}
+
+fn faults(seed: u64, features: &Features, nodes: u64) -> Mix {
+    let mut dice = Dice::new(seed, "rates");
+    let mut mix = Mix::empty()
+        .panics(features.has(Feature::Panics))
+        .until(secs(*dice.pick(&[10, 20, 20, 30])))
+        .pause_max(millis(*dice.pick(&[700, 1_500, 1_500, 4_000])));
+    for kind in FaultKind::ALL {
+        // Every weight is drawn, so that a run without one feature keeps the rates of the others.
+        let weight = dice.between(1, 9);
+        mix = mix.weight(
+            kind,
+            if features.has(Feature::Fault(kind)) {
+                weight
+            } else {
+                0
+            },
+        );
+    }
+    // Expiry follows the majority of the clocks.
+    if features.has(Feature::Expiry) {
+        mix.only_clock_of(dice.between(1, nodes + 1))
+    } else {
+        mix
+    }
+}
+
+/// When the clients work: during the faults, and again once tombstones are purged.
+fn shifts(until: Duration, features: &Features) -> Vec<Range<Duration>> {
+    let again = features
+        .has(Feature::TombstoneGc)
+        .then_some(until + REST..until + REST + WORK_AGAIN);
+    iter::once(secs(0)..until).chain(again).collect()
+}

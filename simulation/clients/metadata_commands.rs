@@ -1,0 +1,188 @@
+//! The operator commands for buckets, users and jobs, recorded in the history.
+
+use std::num::NonZeroU64;
+
+use cartwheel::limits::{KEY_LEN_CEILING, VALUE_LEN_MAX};
+use cartwheel::message::client::{BucketUpdate, Grant, JobChange, JobKind, Role, UserEdit};
+use cartwheel_client::{Client, Error};
+
+use super::cluster::Cluster;
+use super::typed_worker::Workload;
+use crate::dice::Dice;
+use crate::history::{Command, GRANTED_BUCKET, Setting, Span, TypedBucket};
+
+/// The jobs whose settings operators change in one run: few, so that the commands collide.
+const JOBS_PER_RUN: u64 = 2;
+
+pub(super) struct MetadataCommands<'a> {
+    pub(super) cluster: &'a Cluster,
+    pub(super) client: &'a Client,
+    pub(super) load: &'a Workload,
+}
+
+impl MetadataCommands<'_> {
+    pub(super) async fn create_bucket(&self, bucket: TypedBucket) -> bool {
+        let sets = (Setting::Bucket(bucket), Some(VALUE_LEN_MAX.into()));
+        let create = self
+            .client
+            .create_bucket(bucket.policy(self.load.bucket_ttl));
+        self.record("command: bucket create", Some(sets), None, create)
+            .await
+    }
+
+    /// Read and write quorums always overlap, before, during and after an update.
+    pub(super) async fn update_bucket(&self, dice: &mut Dice) {
+        let (bucket, value_len_max) = (*dice.pick(&self.load.buckets), 1_000 + self.number());
+        let (r, w) = *dice.pick(&[(2, 2), (2, 2), (2, 2), (2, 2), (2, 3), (3, 2)]);
+        let update = BucketUpdate {
+            r: Some(r.into()),
+            w: Some(w.into()),
+            pr: Some(dice.below(2) as u8),
+            pw: Some(dice.below(2) as u8),
+            dw: Some(dice.below(2) as u8),
+            strict: Some(dice.one_in(3)),
+            key_len_max: Some(KEY_LEN_CEILING),
+            value_len_max: Some(value_len_max as u32),
+            siblings_max: Some(*dice.pick(&[5, 100])),
+            ttl_ms: self
+                .load
+                .short_ttl
+                .map(|ttl| ttl.as_millis() as u64 * dice.below(2)),
+        };
+        let sets = (Setting::Bucket(bucket), Some(value_len_max));
+        self.record(
+            "command: bucket update",
+            Some(sets),
+            None,
+            self.client.update_bucket(bucket.name(), update),
+        )
+        .await;
+    }
+
+    pub(super) async fn truncate_bucket(&self, dice: &mut Dice) {
+        let bucket = *dice.pick(&self.load.buckets);
+        self.record(
+            "command: bucket truncate",
+            None,
+            Some(bucket),
+            self.client.truncate_bucket(bucket.name()),
+        )
+        .await;
+    }
+
+    /// Deletes a bucket and creates it again.
+    pub(super) async fn delete_bucket(&self, dice: &mut Dice) {
+        let bucket = *dice.pick(&self.load.buckets);
+        let sets = (Setting::Bucket(bucket), Setting::ABSENT);
+        self.record(
+            "command: bucket delete",
+            Some(sets),
+            Some(bucket),
+            self.client.delete_bucket(bucket.name()),
+        )
+        .await;
+        self.create_bucket(bucket).await;
+    }
+
+    pub(super) async fn change_user(&self, dice: &mut Dice) {
+        let name = *dice.pick(&["ada", "bob"]);
+        let role = *dice.pick(&[Role::Read, Role::Write, Role::Admin]);
+        let (bucket, granted) = (GRANTED_BUCKET.to_owned(), Some(role as u64 + 1));
+        let (what, edit, value) = match dice.below(5) {
+            0 | 1 => (
+                "command: user add",
+                UserEdit::Add {
+                    password: None,
+                    grants: vec![Grant { bucket, role }],
+                },
+                granted,
+            ),
+            2 => (
+                "command: user grant",
+                UserEdit::Grant(Grant { bucket, role }),
+                granted,
+            ),
+            3 => ("command: user revoke", UserEdit::Revoke { bucket }, Some(0)),
+            _ => ("command: user delete", UserEdit::Delete, Setting::ABSENT),
+        };
+        self.record(
+            what,
+            Some((Setting::User(name), value)),
+            None,
+            self.client.change_user(name, edit),
+        )
+        .await;
+    }
+
+    pub(super) async fn change_any_job(&self, dice: &mut Dice) {
+        let number = self.cluster.seed + 3 * dice.below(JOBS_PER_RUN);
+        let kind = JobKind::ALL[number as usize % JobKind::ALL.len()];
+        let limit = NonZeroU64::MIN.saturating_add(20_000 + self.number());
+        let changes = [
+            JobChange::Pause,
+            JobChange::Resume,
+            JobChange::Resume,
+            JobChange::Throttle(limit),
+            JobChange::Unthrottle,
+        ];
+        self.change_job(kind, *dice.pick(&changes)).await;
+    }
+
+    pub(super) async fn change_job(&self, kind: JobKind, change: JobChange) {
+        let (what, setting, value) = match change {
+            JobChange::Pause => ("command: jobs pause", Setting::Paused(kind), Some(1)),
+            JobChange::Resume => (
+                "command: jobs resume",
+                Setting::Paused(kind),
+                Setting::ABSENT,
+            ),
+            JobChange::Throttle(limit) => (
+                "command: jobs throttle",
+                Setting::Limit(kind),
+                Some(limit.get()),
+            ),
+            JobChange::Unthrottle => (
+                "command: jobs unthrottle",
+                Setting::Limit(kind),
+                Setting::ABSENT,
+            ),
+        };
+        self.record(
+            what,
+            Some((setting, value)),
+            None,
+            self.client.change_jobs(kind, change),
+        )
+        .await;
+    }
+
+    /// A number that no other command has.
+    fn number(&self) -> u64 {
+        self.cluster.history.borrow().commands.len() as u64
+    }
+
+    /// Returns whether the command was acknowledged.
+    async fn record<T>(
+        &self,
+        what: &'static str,
+        sets: Option<(Setting, Option<u64>)>,
+        empties: Option<TypedBucket>,
+        request: impl Future<Output = Result<T, Error>>,
+    ) -> bool {
+        let (history, span) = (&self.cluster.history, Span::begin(self.cluster.now()));
+        let index = self.number() as usize;
+        history.borrow_mut().commands.push(Command {
+            span,
+            sets,
+            empties,
+        });
+        let result = request.await;
+        history.borrow_mut().commands[index]
+            .span
+            .end(self.cluster.now(), &result);
+        let since = span.asked.as_micros();
+        self.cluster
+            .command(what, &format!("{sets:?} {empties:?} since {since}"), result)
+            .is_some()
+    }
+}

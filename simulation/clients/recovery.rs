@@ -1,0 +1,190 @@
+//! After the faults: an operator does what `cartwheel health` advises until the cluster is healthy, and joins a node.
+
+use std::time::Duration;
+
+use cartwheel::health::{Cause, Health, Observations, Verdict};
+use cartwheel::layout::Phase;
+use cartwheel::membership::MemberState;
+use cartwheel::message::client::{ClusterDescription, JobChange, MemberChange, StagedChange};
+use cartwheel::node::NodeId;
+use cartwheel_client::{Client, Error};
+
+use super::cluster::Cluster;
+use super::metadata_commands::MetadataCommands;
+use super::typed_worker::Workload;
+use crate::simulation::{millis, secs};
+
+const LOOK_EVERY: Duration = millis(500);
+
+/// The longest time until the cluster is healthy, before the join and after it.
+const RECOVERY_MAX: Duration = secs(100);
+
+/// A change that is open for this long may wait for the rest of a cancellation whose outcome was unknown.
+const CANCEL_AGAIN_AFTER: Duration = secs(20);
+
+pub(super) async fn recover(cluster: &Cluster, load: &Workload) {
+    while !cluster.progress.are_faults_over() {
+        cluster.sleep(LOOK_EVERY).await;
+    }
+    if become_healthy(cluster, load, None).await {
+        cluster.happened("a cluster that was healthy after its faults");
+        if become_healthy(cluster, load, Some(cluster.start_latecomer())).await {
+            cluster.happened("a join after the faults");
+        }
+    }
+}
+
+/// Fails the run and returns false if the cluster does not become healthy and stable, with `newcomer` as a member.
+async fn become_healthy(cluster: &Cluster, load: &Workload, newcomer: Option<NodeId>) -> bool {
+    let (began, mut nodes, mut state) = (cluster.now(), cluster.serving(), String::new());
+    let mut clients = Vec::new();
+    nodes.extend(newcomer.map(|node| node.0));
+    for node in nodes {
+        clients.push(cluster.library_client(vec![node], 4, None).await);
+    }
+    while cluster.now() < began + RECOVERY_MAX {
+        match survey(&clients).await {
+            Ok(seen) if seen.is_done(newcomer) => return true,
+            Ok(seen) => {
+                state = format!("{:?}, {:?}", seen.health, seen.cluster);
+                let commands = MetadataCommands {
+                    cluster,
+                    client: &clients[0],
+                    load,
+                };
+                follow_advice(&commands, &seen, newcomer, cluster.now() - began).await;
+            }
+            Err(error) => state = error.to_string(),
+        }
+        cluster.sleep(LOOK_EVERY).await;
+    }
+    cluster.fail(format!(
+        "not healthy and stable within {RECOVERY_MAX:?}, with the newcomer {newcomer:?}: {state}"
+    ));
+    false
+}
+
+struct Survey {
+    health: Health,
+    cluster: ClusterDescription,
+    /// Whether all nodes follow one layout, and every destroyed node is removed.
+    is_agreed: bool,
+}
+
+async fn survey(clients: &[Client]) -> Result<Survey, Error> {
+    let (cluster, ring, buckets) = futures::try_join!(
+        clients[0].cluster(),
+        clients[0].ring(),
+        clients[0].buckets()
+    )?;
+    let statuses = futures::future::try_join_all(clients.iter().map(Client::status)).await?;
+    let is_agreed = cluster.members.iter().all(|member| {
+        let is_up = statuses.iter().any(|status| status.node == member.node);
+        if is_up {
+            member.view == cluster.view
+        } else {
+            member.state == MemberState::Removed
+        }
+    });
+    let seen = Observations {
+        cluster: &cluster,
+        ring: &ring,
+        buckets: &buckets,
+        statuses: &statuses,
+    };
+    Ok(Survey {
+        health: Health::of(&seen),
+        cluster,
+        is_agreed,
+    })
+}
+
+impl Survey {
+    fn has_joined(&self, node: NodeId) -> bool {
+        self.cluster
+            .members
+            .iter()
+            .any(|member| member.node == node && member.has_data)
+    }
+
+    fn is_done(&self, newcomer: Option<NodeId>) -> bool {
+        let is_stable =
+            self.cluster.view.phase == Phase::Stable && self.cluster.draining.is_empty();
+        let is_healthy = self.health.verdict == Verdict::Healthy && self.is_agreed;
+        is_stable && is_healthy && newcomer.is_none_or(|node| self.has_joined(node))
+    }
+}
+
+async fn follow_advice(
+    commands: &MetadataCommands<'_>,
+    seen: &Survey,
+    newcomer: Option<NodeId>,
+    waited: Duration,
+) {
+    let MetadataCommands {
+        cluster, client, ..
+    } = *commands;
+    let change = async |node, state| {
+        let changed = client.change_member(MemberChange { node, state }).await;
+        cluster.command(
+            "command: recovery of members",
+            &format!("{node} {state:?}"),
+            changed,
+        )
+    };
+    let commit = async || _ = cluster.command("command: commit", "", client.commit_layout().await);
+    for kind in &seen.cluster.paused_jobs {
+        commands.change_job(*kind, JobChange::Resume).await;
+    }
+    let lost = cluster.history.borrow().lost.first().copied().map(NodeId);
+    let is_listed = |node: &NodeId| {
+        seen.cluster
+            .members
+            .iter()
+            .any(|own| own.node == *node && own.state != MemberState::Removed)
+    };
+    let has = |is_wanted: fn(&Cause) -> bool| seen.health.causes.iter().any(is_wanted);
+    let has_removed_owner = has(|cause| matches!(cause, Cause::RemovedOwner { .. }));
+    if lost.filter(is_listed).is_some() || has_removed_owner {
+        // Each bucket needs n members without the lost one.
+        for spare in seen
+            .cluster
+            .members
+            .iter()
+            .filter(|own| own.state != MemberState::Active && Some(own.node) != lost)
+        {
+            change(spare.node, MemberState::Active).await;
+        }
+    }
+    if let Some(lost) = lost.filter(is_listed) {
+        change(lost, MemberState::Removed).await;
+    } else if seen.cluster.view.phase != Phase::Stable {
+        let is_half_cancelled = waited > CANCEL_AGAIN_AFTER
+            && newcomer.is_none()
+            && cluster.history.borrow().may_have_cancelled;
+        if is_half_cancelled
+            || has(|cause| {
+                matches!(
+                    cause,
+                    Cause::ChangeWaits {
+                        is_removed: true,
+                        ..
+                    }
+                )
+            })
+        {
+            cluster.command("command: cancel", "", client.cancel_layout().await);
+        }
+    } else if has_removed_owner {
+        commit().await;
+    } else if let Some(node) = newcomer.filter(|node| !seen.has_joined(*node)) {
+        cluster.command(
+            "command: clear",
+            "",
+            client.stage_layout(StagedChange::Clear).await,
+        );
+        if change(node, MemberState::Active).await.is_some() {
+            commit().await;
+        }
+    }
+}

@@ -1,0 +1,276 @@
+//! The client library, with its operations on typed keys recorded in the history.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use cartwheel::message::client::{Condition, Explain, ExplainStep, RequestError};
+use cartwheel_client::{Bucket, Client, Context, Error, Object, Written};
+use futures::TryStreamExt;
+
+use super::cluster::Cluster;
+use crate::dice::Dice;
+use crate::history::{
+    BucketKey, NEVER, Sees, Shows, Span, Takes, TypedBucket, TypedRead, TypedWrite,
+};
+
+pub(super) struct TypedClient {
+    cluster: Cluster,
+    client: Client,
+}
+
+impl TypedWrite {
+    /// A write that does nothing yet.
+    pub(super) fn to(key: &BucketKey, is_strict: bool) -> Self {
+        Self {
+            key: key.clone(),
+            span: Span::begin(Duration::ZERO),
+            adds: None,
+            takes: Takes::Nothing,
+            ttl: (NEVER, NEVER),
+            condition: None,
+            is_strict,
+            is_retried: true,
+            is_informed: false,
+            context: Bytes::new(),
+        }
+    }
+}
+
+impl TypedClient {
+    pub(super) fn new(cluster: &Cluster, client: Client) -> Self {
+        Self {
+            cluster: cluster.clone(),
+            client,
+        }
+    }
+
+    pub(super) fn bucket(&self, key: &BucketKey) -> Bucket {
+        self.client.bucket(&key.bucket)
+    }
+
+    /// Returns the index of the read in the history, and its context.
+    pub(super) async fn get(
+        &self,
+        key: &BucketKey,
+        sees: Sees,
+        timeout: Duration,
+    ) -> Option<(usize, Context)> {
+        self.cluster
+            .history
+            .borrow_mut()
+            .typed_keys
+            .insert(key.clone());
+        let get = self.bucket(key).get(&*key.key).timeout(timeout);
+        let get = match sees {
+            Sees::Nothing => get,
+            Sees::StrictWrites => get.strict(),
+            Sees::Everything => get.strict().r(3),
+        };
+        let (span, object) = self.timed(get).await;
+        let object = object
+            .inspect_err(|error| self.cluster.note(&format!("get {key}: {error}")))
+            .ok()?;
+        let shows = Shows::Items(items_of(key, &object));
+        self.cluster.happened("a typed read that was answered");
+        Some((
+            self.read(key, span, (shows, sees), &object.context),
+            object.context,
+        ))
+    }
+
+    /// Lists the bucket of a key; an ordered bucket in a random way, if there are dice. Returns false after an error.
+    pub(super) async fn list(&self, key: &BucketKey, sees: Sees, dice: Option<&mut Dice>) -> bool {
+        let (bucket, mut prefix) = (self.bucket(key), "");
+        let keys = match (TypedBucket::of(key), dice) {
+            (Some(TypedBucket::Files), None) => bucket.scan().keys(),
+            (Some(TypedBucket::Files), Some(dice)) => {
+                prefix = &key.key[..dice.below(3) as usize];
+                let scan = bucket.scan().prefix(prefix).limit(1 + dice.below(3) as u32);
+                if dice.one_in(2) {
+                    scan.reverse().keys()
+                } else {
+                    scan.keys()
+                }
+            }
+            _ => bucket.keys(),
+        };
+        let (span, Ok(listed)) = self.timed(keys.try_collect::<Vec<Bytes>>()).await else {
+            return false;
+        };
+        self.cluster.happened("a typed listing that was answered");
+        let all = self.cluster.history.borrow().typed_keys.clone();
+        for key in all
+            .iter()
+            .filter(|own| own.bucket == key.bucket && own.key.starts_with(prefix))
+        {
+            // A key is listed until every owner has its delete (LIMITATIONS.md).
+            let result = match listed
+                .iter()
+                .filter(|own| **own == key.key.as_bytes())
+                .count()
+            {
+                0 => (Shows::Items(Vec::new()), sees),
+                1 if sees == Sees::Everything => (Shows::Something, sees),
+                1 => (Shows::Something, Sees::Nothing),
+                times => {
+                    self.cluster.fail(format!("{key} is listed {times} times"));
+                    continue;
+                }
+            };
+            self.read(key, span, result, &Context::default());
+        }
+        true
+    }
+
+    /// Records a write while it is sent. A killed client leaves its outcome unknown.
+    pub(super) async fn write(
+        &self,
+        mut write: TypedWrite,
+        request: impl IntoFuture<Output = Result<Written, Error>>,
+    ) {
+        let history = &self.cluster.history;
+        write.span = Span::begin(self.cluster.now());
+        history.borrow_mut().typed_keys.insert(write.key.clone());
+        let index = history.borrow().typed_writes.len();
+        history.borrow_mut().typed_writes.push(write.clone());
+        let result = request.await;
+        write.span.end(self.cluster.now(), &result);
+        if let Ok(written) = &result {
+            let explain = written.explain.as_deref();
+            write.context = Bytes::copy_from_slice(written.context.as_bytes());
+            write.is_retried =
+                written.in_doubt || explain.is_some_and(|explain| explain.forwarded_by.is_some());
+            write.is_informed = explain.is_some_and(is_informed);
+            self.cluster.happened(name_of(&write));
+        }
+        self.note_condition(&write, &result);
+        let outcome = result.map_or_else(|error| error.to_string(), |_| "ok".to_owned());
+        let TypedWrite {
+            key,
+            adds,
+            takes,
+            ttl,
+            condition,
+            span,
+            is_strict,
+            ..
+        } = &write;
+        let ttl = Some(ttl.0).filter(|ttl| *ttl != NEVER);
+        let since = span.asked.as_micros();
+        self.cluster.note(&format!("since {since}: {key} adds {adds:?} takes {takes:?} ttl {ttl:?} if {condition:?} strict {is_strict}: {outcome}"));
+        history.borrow_mut().typed_writes[index] = write;
+    }
+
+    /// The outcome of a condition is a strict read.
+    fn note_condition(&self, write: &TypedWrite, result: &Result<Written, Error>) {
+        let shows = match (
+            write.condition,
+            result.as_ref().map_err(Error::refusal),
+            &write.takes,
+        ) {
+            (Some(Condition::Absent), Ok(_), _)
+            | (_, Err(Some(RequestError::ConditionFailed { exists: false })), _) => {
+                Shows::AtMost(Vec::new())
+            }
+            (Some(Condition::Unchanged), Ok(_), Takes::Read(read)) => {
+                match self.cluster.history.borrow().typed_reads[*read]
+                    .shows
+                    .clone()
+                {
+                    Shows::Items(items) => Shows::AtMost(items),
+                    shows => shows,
+                }
+            }
+            (_, Err(Some(RequestError::ConditionFailed { exists: true })), _) => Shows::Something,
+            _ => return,
+        };
+        self.cluster.happened(if result.is_ok() {
+            "a condition that held"
+        } else {
+            "a condition that failed"
+        });
+        let context = Context::from_bytes(write.context.clone());
+        self.read(
+            &write.key,
+            write.span,
+            (shows, Sees::StrictWrites),
+            &context,
+        );
+    }
+
+    async fn timed<T>(
+        &self,
+        request: impl IntoFuture<Output = Result<T, Error>>,
+    ) -> (Span, Result<T, Error>) {
+        let mut span = Span::begin(self.cluster.now());
+        let result = request.await;
+        span.end(self.cluster.now(), &result);
+        (span, result)
+    }
+
+    fn read(
+        &self,
+        key: &BucketKey,
+        span: Span,
+        (shows, sees): (Shows, Sees),
+        context: &Context,
+    ) -> usize {
+        let index = self.cluster.history.borrow().typed_reads.len();
+        let since = span.asked.as_micros();
+        self.cluster.note(&format!(
+            "since {since}: {key} read {index} shows {shows:?}, sees {sees:?}"
+        ));
+        let context = Bytes::copy_from_slice(context.as_bytes());
+        let read = TypedRead {
+            key: key.clone(),
+            span,
+            shows,
+            sees,
+            context,
+        };
+        self.cluster.history.borrow_mut().typed_reads.push(read);
+        index
+    }
+}
+
+/// The values as text; for a counter, the numbers of the bits of its total.
+fn items_of(key: &BucketKey, object: &Object) -> Vec<String> {
+    let texts = object
+        .values
+        .iter()
+        .map(|value| String::from_utf8_lossy(&value.bytes).into_owned());
+    if TypedBucket::of(key) != Some(TypedBucket::Counters) {
+        return texts.collect();
+    }
+    let bits = |text: String| match text.trim_start_matches('-').parse::<u128>() {
+        Ok(total @ 1..) => (0..u128::BITS)
+            .filter(|bit| total >> bit & 1 == 1)
+            .map(|bit| bit.to_string())
+            .collect(),
+        _ => vec![format!("the total {text}")],
+    };
+    texts.flat_map(bits).collect()
+}
+
+fn is_informed(explain: &Explain) -> bool {
+    let steps = || explain.events.iter().map(|event| &event.step);
+    let replies = steps().filter(|step| {
+        matches!(
+            step,
+            ExplainStep::Same | ExplainStep::Answered(_) | ExplainStep::Absent
+        )
+    });
+    replies.count() >= 2 || !steps().any(|step| matches!(step, ExplainStep::Failed(_)))
+}
+
+fn name_of(write: &TypedWrite) -> &'static str {
+    match (TypedBucket::of(&write.key), &write.takes, &write.adds) {
+        (Some(TypedBucket::Sets), Takes::Element(_), _) => "a remove from a set",
+        (Some(TypedBucket::Sets), _, Some(_)) => "an add to a set",
+        (Some(TypedBucket::Sets), _, None) => "a delete of a set",
+        (Some(TypedBucket::Counters), _, Some(_)) => "an increment",
+        (Some(TypedBucket::Counters), _, None) => "a delete of a counter",
+        (_, _, Some(_)) if write.ttl.1 != NEVER => "a put that expires",
+        _ => "a put or delete in a bucket that operators change",
+    }
+}

@@ -1,0 +1,364 @@
+//! A client of sets, counters, expiry, conditions and scans. It works on few keys and elements, so that clients collide.
+
+use std::time::Duration;
+
+use cartwheel::message::client::Condition;
+use cartwheel_client::Context;
+
+use super::cluster::Cluster;
+use super::typed_client::TypedClient;
+use super::work::Temper;
+use crate::dice::Dice;
+use crate::history::{BucketKey, NEVER, Sees, Takes, TypedBucket, TypedWrite};
+use crate::simulation::{millis, secs};
+
+/// A time to live that outlasts every run, and is shorter than half the error of a wrong clock.
+const LONG_TTL: Duration = secs(600);
+
+/// The increments of one counter: each is another bit of a signed 64-bit total.
+const INCREMENTS_MAX: usize = 60;
+
+/// The parameters of the typed workload.
+#[derive(Clone, Debug)]
+pub(super) struct Workload {
+    pub(super) buckets: Vec<TypedBucket>,
+    /// A time to live that ends during the run; `None` if nothing expires.
+    pub(super) short_ttl: Option<Duration>,
+    /// The time to live with which buckets are created.
+    pub(super) bucket_ttl: Option<Duration>,
+    /// Whether operators switch the time to live of buckets on and off.
+    pub(super) has_updates: bool,
+    pub(super) has_conditions: bool,
+    pub(super) rest_ms_max: u64,
+    pub(super) until: Duration,
+}
+
+/// The time to live that a write asks for.
+#[derive(Clone, Copy)]
+enum Ttl {
+    OfBucket,
+    Own(Duration),
+    Never,
+}
+
+pub(super) struct TypedWorker<'a> {
+    cluster: &'a Cluster,
+    load: &'a Workload,
+    client: TypedClient,
+    dice: &'a mut Dice,
+    temper: Temper,
+}
+
+/// Applies random options to any kind of write.
+macro_rules! with_options {
+    ($worker:ident, $write:ident, $request:expr) => {{
+        let request = $request.explain().timeout($worker.timeout());
+        let request = if $write.is_strict {
+            request.strict()
+        } else {
+            request
+        };
+        match $worker.dice.below(20) {
+            0 => request.w(3),
+            1 => request.pw(1).dw(1),
+            _ => request,
+        }
+    }};
+}
+
+/// Applies a time to live to a put or an increment.
+macro_rules! with_ttl {
+    ($worker:ident, $write:ident, $ttl:expr, $request:expr) => {{
+        let (ttl, request) = ($ttl, with_options!($worker, $write, $request));
+        $write.ttl = $worker.bounds(ttl);
+        match ttl {
+            Ttl::OfBucket => request,
+            Ttl::Own(ttl) => request.ttl(ttl),
+            Ttl::Never => request.no_expiry(),
+        }
+    }};
+}
+
+impl TypedWorker<'_> {
+    pub(super) async fn work(cluster: Cluster, load: &Workload, temper: Temper) {
+        let mut dice = cluster.dice();
+        // Attempts that are shorter than most faults leave their requests behind in paused nodes and held links.
+        let attempt_timeout = millis(*dice.pick(&[150, 400, 2_000]));
+        while cluster.now() < load.until {
+            let retries = if temper == Temper::Patient { 4 } else { 1 };
+            let client = cluster
+                .library_client(cluster.serving(), retries, Some(attempt_timeout))
+                .await;
+            let (client, moves) = (
+                TypedClient::new(&cluster, client),
+                cluster.addresses.moves(),
+            );
+            let mut worker = TypedWorker {
+                cluster: &cluster,
+                load,
+                client,
+                dice: &mut dice,
+                temper,
+            };
+            while cluster.now() < load.until && cluster.addresses.moves() == moves {
+                worker.step().await;
+                worker.rest().await;
+            }
+        }
+    }
+
+    async fn step(&mut self) {
+        let (bucket, slot) = (*self.dice.pick(&self.load.buckets), self.dice.below(2));
+        let key = match bucket {
+            TypedBucket::Counters => self.counter(slot).0,
+            TypedBucket::Files => BucketKey::new(
+                bucket.name(),
+                self.dice.pick::<&str>(&["a/1", "a/2", "b/1", "cc"]),
+            ),
+            TypedBucket::Sets | TypedBucket::Cache => {
+                BucketKey::new(bucket.name(), &format!("key-{slot}"))
+            }
+        };
+        match (self.dice.below(40), bucket) {
+            (0, _) => {
+                _ = self
+                    .client
+                    .list(&key, Sees::StrictWrites, Some(self.dice))
+                    .await
+            }
+            (1..16, _) => _ = self.get(&key).await,
+            (16..18, _) => self.delete(&key).await,
+            (18..28, TypedBucket::Sets) => self.remove(&key).await,
+            (_, TypedBucket::Sets) => {
+                let element = self.element();
+                self.add(&key, element).await;
+            }
+            (_, TypedBucket::Counters) => self.increment(slot).await,
+            (18..24, TypedBucket::Files) => self.delete(&key).await,
+            (_, TypedBucket::Files) => self.put_file(&key).await,
+            (_, TypedBucket::Cache) => {
+                let write = TypedWrite {
+                    takes: Takes::Older,
+                    ..self.write_to(&key)
+                };
+                self.put(write, Context::default()).await;
+            }
+        }
+    }
+
+    async fn rest(&mut self) {
+        self.cluster
+            .sleep(millis(self.dice.below(self.load.rest_ms_max)))
+            .await;
+    }
+
+    async fn get(&mut self, key: &BucketKey) -> Option<(usize, Context)> {
+        let sees = if self.is_strict() {
+            Sees::StrictWrites
+        } else {
+            Sees::Nothing
+        };
+        let timeout = self.timeout();
+        self.client.get(key, sees, timeout).await
+    }
+
+    /// Reads a key, and lets other clients write before it uses the context.
+    async fn observe(&mut self, key: &BucketKey) -> Option<(TypedWrite, Context)> {
+        let (read, context) = self
+            .get(key)
+            .await
+            .filter(|(_, context)| !context.is_empty())?;
+        self.rest().await;
+        let takes = if TypedBucket::of(key) == Some(TypedBucket::Cache) {
+            Takes::Older
+        } else {
+            Takes::Read(read)
+        };
+        Some((
+            TypedWrite {
+                takes,
+                ..self.write_to(key)
+            },
+            context,
+        ))
+    }
+
+    async fn delete(&mut self, key: &BucketKey) {
+        let Some((mut write, context)) = self.observe(key).await else {
+            return;
+        };
+        let mut delete = with_options!(
+            self,
+            write,
+            self.client.bucket(key).delete(&*key.key, context)
+        );
+        if TypedBucket::of(key) == Some(TypedBucket::Files) && self.is_conditional() {
+            (write.condition, write.is_strict) = (Some(Condition::Unchanged), true);
+            delete = delete.if_unchanged();
+        }
+        self.client.write(write, delete).await;
+    }
+
+    async fn put_file(&mut self, key: &BucketKey) {
+        let observed = if self.dice.one_in(3) {
+            None
+        } else {
+            self.observe(key).await
+        };
+        let (mut write, context) =
+            observed.unwrap_or_else(|| (self.write_to(key), Context::default()));
+        if self.is_conditional() {
+            write.condition = Some(if context.is_empty() {
+                Condition::Absent
+            } else {
+                Condition::Unchanged
+            });
+            write.is_strict = true;
+        }
+        self.put(write, context).await;
+    }
+
+    async fn put(&mut self, mut write: TypedWrite, context: Context) {
+        let value = format!("value-{}", self.cluster.history.borrow().typed_writes.len());
+        let put = self
+            .client
+            .bucket(&write.key)
+            .put(&*write.key.key, value.clone());
+        let put = with_ttl!(
+            self,
+            write,
+            self.ttl(),
+            put.context(context).content_type("text/plain")
+        );
+        let put = match write.condition {
+            Some(Condition::Absent) => put.if_absent(),
+            Some(Condition::Unchanged) => put.if_unchanged(),
+            None => put,
+        };
+        write.adds = Some(value);
+        self.client.write(write, put).await;
+    }
+
+    async fn add(&mut self, key: &BucketKey, element: &str) {
+        let mut write = TypedWrite {
+            adds: Some(element.to_owned()),
+            ..self.write_to(key)
+        };
+        let add = with_ttl!(
+            self,
+            write,
+            self.ttl(),
+            self.client.bucket(key).set(&*key.key).add(element)
+        );
+        self.client.write(write, add).await;
+    }
+
+    /// Often adds the element again at once, while an earlier attempt of the remove may still be on its way.
+    async fn remove(&mut self, key: &BucketKey) {
+        let element = self.element();
+        let write = TypedWrite {
+            takes: Takes::Element(element.to_owned()),
+            ..self.write_to(key)
+        };
+        let remove = with_options!(
+            self,
+            write,
+            self.client.bucket(key).set(&*key.key).remove(element)
+        );
+        self.client.write(write, remove).await;
+        if self.dice.one_in(2) {
+            self.add(key, element).await;
+        }
+    }
+
+    /// The first counter rises and has short windows; the second one falls and outlasts the run.
+    async fn increment(&mut self, slot: u64) {
+        let (key, bit) = self.counter(slot);
+        let ttl = match (self.load.short_ttl, slot) {
+            (None, _) => Ttl::OfBucket,
+            (Some(short), 0) => Ttl::Own(short),
+            (Some(_), _) => *self.dice.pick(&[Ttl::Own(LONG_TTL), Ttl::Never]),
+        };
+        let mut write = TypedWrite {
+            adds: Some(bit.to_string()),
+            ..self.write_to(&key)
+        };
+        let delta = if slot == 0 { 1 << bit } else { -(1 << bit) };
+        let increment = with_ttl!(
+            self,
+            write,
+            ttl,
+            self.client.bucket(&key).counter(&*key.key).add(delta)
+        );
+        self.client.write(write, increment).await;
+    }
+
+    /// The key of a slot's current counter, and its first unused bit.
+    fn counter(&self, slot: u64) -> (BucketKey, usize) {
+        let (name, prefix) = (TypedBucket::Counters.name(), format!("key-{slot}-"));
+        let is_own =
+            |write: &&TypedWrite| *write.key.bucket == *name && write.key.key.starts_with(&prefix);
+        let history = self.cluster.history.borrow();
+        let used = history
+            .typed_writes
+            .iter()
+            .filter(is_own)
+            .filter(|write| write.adds.is_some())
+            .count();
+        (
+            BucketKey::new(name, &format!("{prefix}{}", used / INCREMENTS_MAX)),
+            used % INCREMENTS_MAX,
+        )
+    }
+
+    fn write_to(&mut self, key: &BucketKey) -> TypedWrite {
+        TypedWrite::to(key, self.is_strict())
+    }
+
+    /// Without fallbacks every quorum is strict.
+    fn is_strict(&mut self) -> bool {
+        self.cluster.nodes() <= 3 || !self.dice.one_in(3)
+    }
+
+    fn is_conditional(&mut self) -> bool {
+        self.load.has_conditions && self.dice.one_in(2)
+    }
+
+    fn element(&mut self) -> &'static str {
+        self.dice
+            .pick::<&'static str>(&["milk", "eggs", "tea", "rice"])
+    }
+
+    fn ttl(&mut self) -> Ttl {
+        let choices = |short| {
+            [
+                Ttl::OfBucket,
+                Ttl::Own(short),
+                Ttl::Own(LONG_TTL),
+                Ttl::Never,
+            ]
+        };
+        self.load
+            .short_ttl
+            .map_or(Ttl::OfBucket, |short| *self.dice.pick(&choices(short)))
+    }
+
+    fn bounds(&self, ttl: Ttl) -> (Duration, Duration) {
+        match ttl {
+            Ttl::Own(ttl) => (ttl, ttl),
+            Ttl::Never => (NEVER, NEVER),
+            Ttl::OfBucket if self.load.has_updates => (self.load.short_ttl.unwrap_or(NEVER), NEVER),
+            Ttl::OfBucket => self
+                .load
+                .bucket_ttl
+                .map_or((NEVER, NEVER), |ttl| (ttl, ttl)),
+        }
+    }
+
+    fn timeout(&mut self) -> Duration {
+        match self.temper {
+            Temper::Patient => secs(5),
+            Temper::Hasty => millis(self.dice.between(50, 800)),
+        }
+    }
+}

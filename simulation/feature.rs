@@ -1,0 +1,219 @@
+//! The parts of the random mix, of which each seed draws a subset (Groce, Zhang, Eide, Chen, Regehr: "Swarm Testing",
+//! ISSTA 2012).
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::str::FromStr;
+
+use crate::dice::Dice;
+use crate::faults::FaultKind;
+
+/// A workload, an operator command, a setting or a fault.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Feature {
+    /// Puts, gets, deletes, batches and lists in buckets with every conflict rule, durability and quorum.
+    Values,
+    /// Adds, removes and deletes of sets.
+    Sets,
+    /// Increments and deletes of counters.
+    Counters,
+    /// Puts, deletes and scans in an ordered bucket.
+    Files,
+    /// Puts and deletes in a last-writer-wins bucket that operators change.
+    Cache,
+    /// Times to live, of writes and of buckets.
+    Expiry,
+    /// Conditional writes.
+    Conditions,
+    /// `bucket update`.
+    BucketUpdates,
+    /// `bucket truncate`.
+    Truncations,
+    /// `bucket delete` and `bucket create`.
+    BucketDeletions,
+    /// Changes of users and their roles.
+    Users,
+    /// Jobs are paused, resumed and throttled.
+    JobSettings,
+    /// The admin requests that change nothing.
+    Inspection,
+    /// Joins, decommissions, replacements, and changes of capacity and zone.
+    LayoutChanges,
+    /// `cluster cancel`.
+    Cancel,
+    /// Four or five founding members instead of three, so that there are fallbacks.
+    Fallbacks,
+    /// Nodes have zones.
+    Zones,
+    /// The default of 256 partitions instead of a few.
+    ManyPartitions,
+    /// Tombstone GC is so fast that the run waits until all tombstones are purged.
+    TombstoneGc,
+    /// After the faults, an operator follows the advice of `health` until the cluster is healthy, and joins a node.
+    Recovery,
+    /// Read repair and anti-entropy are off.
+    HintsAlone,
+    /// Hinted handoff and anti-entropy are off.
+    ReadRepairAlone,
+    /// Hinted handoff and read repair are off.
+    AntiEntropyAlone,
+    /// Actors panic.
+    Panics,
+    /// A kind of fault.
+    Fault(FaultKind),
+}
+
+use Feature::*;
+
+/// The features that are drawn independently, each with its chance in per cent.
+const CHANCES: [(Feature, u64); 20] = [
+    (Values, 50),
+    (Sets, 60),
+    (Counters, 60),
+    (Files, 60),
+    (Cache, 40),
+    (Expiry, 60),
+    (Conditions, 60),
+    (BucketUpdates, 50),
+    (Truncations, 35),
+    (BucketDeletions, 25),
+    (Users, 40),
+    (JobSettings, 40),
+    (Inspection, 40),
+    (LayoutChanges, 45),
+    (Cancel, 70),
+    (Fallbacks, 40),
+    (Zones, 25),
+    (ManyPartitions, 8),
+    (TombstoneGc, 50),
+    (Panics, 50),
+];
+
+/// Each of these hides the faults of the other two, so some runs have only one.
+const ALONE: [Feature; 3] = [HintsAlone, ReadRepairAlone, AntiEntropyAlone];
+
+/// The features of one run.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Features(BTreeSet<Feature>);
+
+impl Feature {
+    /// Every feature.
+    pub fn all() -> impl Iterator<Item = Self> {
+        let drawn = CHANCES.into_iter().map(|(feature, _)| feature);
+        drawn
+            .chain([Recovery])
+            .chain(ALONE)
+            .chain(FaultKind::ALL.map(Fault))
+    }
+}
+
+impl Features {
+    /// The subset of a seed.
+    pub fn draw(seed: u64) -> Self {
+        let mut dice = Dice::new(seed, "features");
+        let drawn = CHANCES
+            .into_iter()
+            .filter(|(_, chance)| dice.below(100) < *chance);
+        let mut own: Self = drawn
+            .map(|(feature, _)| feature)
+            .chain([Recovery])
+            .collect();
+        let has_bad_disks = dice.below(100) < 45;
+        let faults = FaultKind::ALL
+            .into_iter()
+            .filter(|kind| dice.one_in(2) && (has_bad_disks || !kind.destroys()));
+        own.0.extend(faults.map(Fault));
+        if let Some(alone) = ALONE.get(dice.below(24) as usize) {
+            own.leave_alone(*alone);
+        }
+        own.resolve();
+        own
+    }
+
+    /// A cluster without its other repairs neither heals lost data nor recovers from long faults.
+    fn leave_alone(&mut self, alone: Feature) {
+        let heals_disks = alone == AntiEntropyAlone;
+        self.0.retain(|feature| match feature {
+            Fault(kind) => {
+                !kind.is_lasting() && *kind != FaultKind::Move && (heals_disks || !kind.destroys())
+            }
+            TombstoneGc => heals_disks,
+            feature => matches!(feature, Panics | ManyPartitions),
+        });
+        self.0.extend([alone, Values, Fallbacks]);
+    }
+
+    /// Removes the features that lack another feature, or exclude another.
+    fn resolve(&mut self) {
+        if ![Sets, Counters, Files, Cache]
+            .into_iter()
+            .any(|workload| self.has(workload))
+        {
+            self.0.retain(|feature| {
+                !matches!(
+                    feature,
+                    Expiry | BucketUpdates | Truncations | BucketDeletions
+                )
+            });
+            self.0.insert(Values);
+        }
+        for (feature, needed) in [
+            (Conditions, Files),
+            (Cancel, LayoutChanges),
+            (Zones, LayoutChanges),
+        ] {
+            if !self.has(needed) {
+                self.0.remove(&feature);
+            }
+        }
+        // A second process is refused by the first one's answer at the member's address.
+        if self.has(Fault(FaultKind::Move)) || self.has(Fault(FaultKind::Destroy)) {
+            self.0.remove(&Fault(FaultKind::OpenTwice));
+        }
+    }
+
+    /// Whether the run has a feature.
+    pub fn has(&self, feature: Feature) -> bool {
+        self.0.contains(&feature)
+    }
+
+    /// The features in order.
+    pub fn iter(&self) -> impl Iterator<Item = Feature> {
+        self.0.iter().copied()
+    }
+}
+
+impl FromIterator<Feature> for Features {
+    fn from_iter<I: IntoIterator<Item = Feature>>(features: I) -> Self {
+        Self(features.into_iter().collect())
+    }
+}
+
+impl fmt::Display for Features {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str(&Vec::from_iter(self.iter().map(|feature| feature.to_string())).join(","))
+    }
+}
+
+impl fmt::Display for Feature {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Fault(kind) => write!(out, "{kind:?}"),
+            feature => write!(out, "{feature:?}"),
+        }
+    }
+}
+
+impl FromStr for Feature {
+    type Err = String;
+
+    fn from_str(name: &str) -> Result<Self, String> {
+        let found = Self::all().find(|feature| feature.to_string().eq_ignore_ascii_case(name));
+        found.ok_or_else(|| {
+            format!(
+                "no feature is called {name}: choose from {}",
+                Features::from_iter(Self::all())
+            )
+        })
+    }
+}

@@ -1,0 +1,144 @@
+//! Operations on sets, counters, and values with expiry or conditions.
+//!
+//! Every key is described as a set of *items*: the elements of a set, the unique values of a key, or the increments of
+//! a counter. Each increment is another power of two, so a total tells exactly which increments it includes.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use cartwheel::bucket::{Bucket, ValueType};
+use cartwheel::limits::N_DEFAULT;
+use cartwheel::message::client::Condition;
+use cartwheel::version::ConflictRule;
+
+use super::bucket_key::BucketKey;
+use super::span::Span;
+
+/// The buckets of the typed workload. Operators update, truncate, delete and create them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TypedBucket {
+    /// Observed-remove sets.
+    Sets,
+    /// Counters.
+    Counters,
+    /// Ordered keys with siblings.
+    Files,
+    /// Last writer wins.
+    Cache,
+}
+
+impl TypedBucket {
+    const ALL: [Self; 4] = [Self::Sets, Self::Counters, Self::Files, Self::Cache];
+
+    /// The name in the cluster.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Sets => "sets",
+            Self::Counters => "counters",
+            Self::Files => "files",
+            Self::Cache => "cache",
+        }
+    }
+
+    /// The bucket of a key; `None` for a key of another workload.
+    pub fn of(key: &BucketKey) -> Option<Self> {
+        Self::ALL
+            .into_iter()
+            .find(|bucket| bucket.name() == &*key.bucket)
+    }
+
+    /// The policy with which the bucket is created.
+    pub fn policy(self, ttl: Option<Duration>) -> Bucket {
+        Bucket {
+            name: self.name().to_owned(),
+            value_type: match self {
+                Self::Sets => ValueType::Set,
+                Self::Counters => ValueType::Counter,
+                Self::Files | Self::Cache => ValueType::Bytes,
+            },
+            conflict: if self == Self::Cache {
+                ConflictRule::Lww
+            } else {
+                ConflictRule::Siblings
+            },
+            ordered: self == Self::Files,
+            ttl_ms: ttl.map_or(0, |ttl| ttl.as_millis() as u64),
+            ..Bucket::default_bucket(N_DEFAULT)
+        }
+    }
+}
+
+/// A put, delete, add, remove or increment.
+#[derive(Clone, Debug)]
+pub struct TypedWrite {
+    /// The key.
+    pub key: BucketKey,
+    /// The time and outcome.
+    pub span: Span,
+    /// The item that the write adds.
+    pub adds: Option<String>,
+    /// The items that the write takes away.
+    pub takes: Takes,
+    /// The shortest and the longest time to live that the write may have got from its bucket.
+    pub ttl: (Duration, Duration),
+    /// The condition.
+    pub condition: Option<Condition>,
+    /// Whether only owners have counted for its quorum.
+    pub is_strict: bool,
+    /// Whether it may have reached several coordinators.
+    pub is_retried: bool,
+    /// Whether no replica has failed before it had replies from a read quorum.
+    pub is_informed: bool,
+    /// The context of its acknowledgement, whose seal names the id of the bucket.
+    pub context: Bytes,
+}
+
+/// The items that a write takes away.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Takes {
+    /// None.
+    Nothing,
+    /// The adds of one element of a set.
+    Element(String),
+    /// The items that the read with this index has shown: the write has its context.
+    Read(usize),
+    /// All items with an older stamp.
+    Older,
+}
+
+/// A successful get, or what a listing or a condition has revealed of one key.
+#[derive(Clone, Debug)]
+pub struct TypedRead {
+    /// The key.
+    pub key: BucketKey,
+    /// The time.
+    pub span: Span,
+    /// The result.
+    pub shows: Shows,
+    /// The writes that the read has to see.
+    pub sees: Sees,
+    /// The context of the reply; empty if there is none.
+    pub context: Bytes,
+}
+
+/// What a read has found.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Shows {
+    /// Exactly these items.
+    Items(Vec<String>),
+    /// No items but these.
+    AtMost(Vec<String>),
+    /// At least one item.
+    Something,
+}
+
+/// The acknowledged writes that a read is guaranteed to see.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Sees {
+    /// None: fallbacks may have replied.
+    Nothing,
+    /// The strict ones.
+    StrictWrites,
+    /// All: the cluster has healed.
+    Everything,
+}
