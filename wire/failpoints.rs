@@ -241,11 +241,13 @@ pub enum PlantedBug {
     AcceptAnyCertificate = 111,
     /// The HTTP API serves a page of another origin.
     ServeAnyOrigin = 112,
+    /// A cancellation takes the metadata that its node knows, while the new members go on choosing revisions.
+    CancelOutsidePaxos = 127,
 }
 
 impl PlantedBug {
     /// Every bug with its name.
-    pub const ALL: [(&'static str, Self); 114] = [
+    pub const ALL: [(&'static str, Self); 115] = [
         ("acknowledge-before-write", Self::AcknowledgeBeforeWrite),
         ("skip-the-overlay", Self::SkipTheOverlay),
         ("reuse-an-origin", Self::ReuseAnOrigin),
@@ -372,6 +374,7 @@ impl PlantedBug {
         ("let-readers-write", Self::LetReadersWrite),
         ("accept-any-certificate", Self::AcceptAnyCertificate),
         ("serve-any-origin", Self::ServeAnyOrigin),
+        ("cancel-outside-paxos", Self::CancelOutsidePaxos),
     ];
 
     /// The bug with this name.

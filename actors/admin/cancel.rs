@@ -1,37 +1,66 @@
 //! Cancels a layout change in progress. The logic is in `src/cluster/cancel.rs`.
 
+use std::time::Duration;
+
+use cartwheel::cluster::CancelError;
+use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::message::client::{ClusterDescription, RequestError};
 use cartwheel::message::layout::CancelVote;
-use futures::future::join_all;
+use cartwheel::ring::Ring;
+use futures::stream::{FuturesUnordered, StreamExt};
 
-use super::flatten;
-use super::layout::LayoutAdmin;
+use super::metadata::MetadataAdmin;
 use crate::cluster::{Follow, VOTE_TIMEOUT};
 
-impl LayoutAdmin {
-    /// Collects the old members' votes to cancel. The other nodes learn of the resulting layout by gossip.
-    pub(super) async fn cancel(self) -> Result<ClusterDescription, RequestError> {
-        self.exchange_members().await?;
-        let (ring, gossip) = (self.ring.current(), self.members.current());
+impl MetadataAdmin {
+    /// The old members vote that the change is never confirmed, and then choose the epoch that undoes it.
+    pub(super) async fn cancel(self, wait: Duration) -> Result<ClusterDescription, RequestError> {
+        let layouts = &self.layouts;
+        layouts.exchange_members().await?;
+        let ring = layouts.ring.current();
         ring.check_cancellable()?;
-        let voters = ring.change_voters(|node| gossip.list().is_lost(node));
+        self.vote_to_cancel(&ring).await?;
         let epoch = ring.layout().view().epoch;
+        if failpoints::is_planted(PlantedBug::CancelOutsidePaxos)
+            && let Some(next) = ring.cancellation(epoch)?
+        {
+            let _ = layouts
+                .ring_actor
+                .send(Follow(ring.layout().state().next(next)))
+                .await;
+        }
+        let ring = self
+            .decide(self.deadlines(wait), |ring| Ok(ring.cancellation(epoch)?))
+            .await?;
+        let unstaged = ring.unstaged(layouts.members.current().list());
+        let added = layouts.members.add(unstaged).await;
+        added.map_err(|_| RequestError::Restarted { node: layouts.node })?;
+        Ok(layouts.describe())
+    }
+
+    async fn vote_to_cancel(&self, ring: &Ring) -> Result<(), CancelError> {
+        let (layouts, epoch) = (&self.layouts, ring.layout().view().epoch);
+        let voters = ring.change_voters(|node| layouts.members.current().list().is_lost(node));
         let ask = |node: &_| {
-            self.peers
+            layouts
+                .peers
                 .call_within(*node, CancelVote { epoch }, VOTE_TIMEOUT)
         };
-        let votes: Vec<_> = join_all(voters.iter().map(ask))
-            .await
-            .into_iter()
-            .flatten()
-            .collect();
-        let confirmed = votes.iter().filter(|vote| vote.is_none()).count();
-        let cancelled: Vec<_> = votes.into_iter().flatten().collect();
-        let state = ring.cancelled(&cancelled, confirmed, voters.len())?;
-        flatten(self.node, self.ring_actor.send(Follow(state)).await)?;
-        let unstaged = self.ring.read().unstaged(self.members.current().list());
-        let added = self.members.add(unstaged).await;
-        added.map_err(|_| RequestError::Restarted { node: self.node })?;
-        Ok(self.describe())
+        let mut votes: FuturesUnordered<_> = voters.iter().map(ask).collect();
+        let (mut cancelled, mut confirmed) = (0, 0);
+        while 2 * cancelled <= voters.len()
+            && let Some(vote) = votes.next().await
+        {
+            match vote {
+                Ok(Some(state)) => {
+                    cancelled += 1;
+                    // Paxos needs the newest revision. If this fails, the proposal fails too.
+                    let _ = layouts.ring_actor.send(Follow(state)).await;
+                }
+                Ok(None) => confirmed += 1,
+                Err(_) => {}
+            }
+        }
+        ring.check_cancel_votes(cancelled, confirmed, voters.len())
     }
 }

@@ -145,7 +145,9 @@ impl LayoutAdmin {
             .members
             .iter()
             .filter(|new| !ring.is_in_epoch(new.node));
-        let members = members.chain(new.filter(|new| ring.may_propose(new.node, next)));
+        let members = members
+            .chain(new)
+            .filter(|member| ring.may_propose(member.node, next));
         let is_lost = |node| next.lineage.has_lost(node) || gossip.list().is_lost(node);
         for member in members.filter(|member| !is_lost(member.node)) {
             let epoch = next.clone();

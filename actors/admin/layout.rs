@@ -10,8 +10,8 @@ use cartwheel::membership::{
     Gossip, Member, MemberState, PHI_DOWN, Presence, check_command, check_replaced,
 };
 use cartwheel::message::client::{
-    Cluster, ClusterDescription, ClusterMember, LayoutCancel, LayoutCommit, LayoutHistory,
-    LayoutPlan, LayoutStage, MemberChange, PlannedLayout, RequestError, StagedChange,
+    Cluster, ClusterDescription, ClusterMember, LayoutCommit, LayoutHistory, LayoutPlan,
+    LayoutStage, MemberChange, PlannedLayout, RequestError, StagedChange,
 };
 use cartwheel::message::layout::{
     LayoutPropose, LayoutPull, LayoutPush, LayoutRemove, ReadinessQuery,
@@ -61,8 +61,7 @@ impl LayoutAdmin {
         router.route_within(move |change, wait| admin.clone().change_or_remove(change, wait));
         let admin = self.clone();
         router.route(move |LayoutPlan { force }| admin.clone().describe_plan(force));
-        let admin = self.clone();
-        router.route(move |_: LayoutCancel| admin.clone().cancel());
+
         let admin = self.clone();
         router.route(move |_: ReadinessQuery| ready(Ok(admin.readiness())));
         let admin = self.clone();

@@ -5,13 +5,15 @@ use std::time::Duration;
 
 use cartwheel::bucket::Bucket;
 use cartwheel::layout::Epoch;
+use cartwheel::message::client::LayoutCancel;
 use cartwheel::message::client::{
     BucketChange, BucketCreate, BucketDescription, BucketList, Jobs, JobsChange, JobsDescription,
     RequestError,
 };
 use cartwheel::message::layout::LayoutPush;
 use cartwheel::ring::Ring;
-use futures::future::join_all;
+use cartwheel::time::Moment;
+use futures::future::{join, join_all};
 
 use super::LayoutAdmin;
 use crate::bridge::{CallError, Router};
@@ -22,6 +24,13 @@ const PUSH_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The delay between two Paxos attempts.
 const PAUSE: Duration = Duration::from_millis(50);
+
+/// The time limits within one request.
+#[derive(Clone, Copy)]
+pub(super) struct Deadlines {
+    last_attempt: Moment,
+    vote: Duration,
+}
 
 #[derive(Clone)]
 pub struct MetadataAdmin {
@@ -37,6 +46,8 @@ impl MetadataAdmin {
             let buckets = list(&ring.current());
             async move { Ok(buckets) }
         });
+        let own = self.clone();
+        router.route_within(move |LayoutCancel {}, wait| own.clone().cancel(wait));
         let own = self.clone();
         router.route_within(move |change, wait| own.clone().change_jobs(change, wait));
         let own = self.clone();
@@ -107,31 +118,64 @@ impl MetadataAdmin {
         wait: Duration,
         next: impl Fn(&Ring) -> Result<Option<Epoch>, RequestError>,
     ) -> Result<Arc<Ring>, RequestError> {
-        let clock = &self.layouts.clock;
-        let last_attempt = clock.now().after(wait / 2);
-        // Keep the vote timeout short, so that the client gets an error before the client's own timeout.
-        let timeout = VOTE_TIMEOUT.min(wait * 3 / 5);
+        let deadlines = self.deadlines(wait);
         loop {
-            let ring = self.layouts.ring.current();
-            let is_done = match next(&ring)? {
-                Some(next) => self
-                    .layouts
-                    .agree(&ring, &next, timeout)
-                    .await
-                    .map(|_| false),
-                None => self.tell_all(&ring).await.map(|()| true),
-            };
-            match is_done {
-                Ok(true) => return Ok(ring),
-                Ok(false) => {}
-                Err(error) if clock.now() >= last_attempt => return Err(error),
-                Err(_) => {
-                    tokio::time::sleep(PAUSE).await;
-                    // The peers may know a newer layout.
-                    let _ = self.source.ask_all().await;
-                }
+            let ring = self.decide(deadlines, &next).await?;
+            match self.tell_all(&ring).await {
+                Ok(()) => return Ok(ring),
+                Err(error) => self.pause_or_fail(error, deadlines).await?,
             }
         }
+    }
+
+    /// Proposes the layouts that `next` returns, until `next` returns `None`.
+    pub(super) async fn decide(
+        &self,
+        deadlines: Deadlines,
+        next: impl Fn(&Ring) -> Result<Option<Epoch>, RequestError>,
+    ) -> Result<Arc<Ring>, RequestError> {
+        loop {
+            let ring = self.layouts.ring.current();
+            let Some(next) = next(&ring)? else {
+                return Ok(ring);
+            };
+            match self.layouts.agree(&ring, &next, deadlines.vote).await {
+                Ok(_) => {}
+                // A member may refuse this attempt because an earlier attempt was chosen.
+                Err(RequestError::LayoutRefused { cause }) => {
+                    self.pause_or_fail(RequestError::LayoutUndecided { cause }, deadlines)
+                        .await?;
+                }
+                Err(error) => self.pause_or_fail(error, deadlines).await?,
+            }
+        }
+    }
+
+    /// Both are short, so that the client gets an error before its own timeout.
+    pub(super) fn deadlines(&self, wait: Duration) -> Deadlines {
+        Deadlines {
+            last_attempt: self.layouts.clock.now().after(wait / 2),
+            vote: VOTE_TIMEOUT.min(wait * 3 / 5),
+        }
+    }
+
+    /// Prepares another attempt: only nodes with the same revision can vote together.
+    async fn pause_or_fail(
+        &self,
+        error: RequestError,
+        deadlines: Deadlines,
+    ) -> Result<(), RequestError> {
+        if self.layouts.clock.now() >= deadlines.last_attempt {
+            return Err(error);
+        }
+        let ring = self.layouts.ring.current();
+        let exchange = join(self.source.ask_all(), self.tell_all(&ring));
+        let _ = join(
+            tokio::time::timeout(PUSH_TIMEOUT, exchange),
+            tokio::time::sleep(PAUSE),
+        )
+        .await;
+        Ok(())
     }
 
     /// Pushes the layout to all nodes. A majority must save the layout, or a node could tell clients that a new bucket

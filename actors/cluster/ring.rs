@@ -184,15 +184,6 @@ impl Handler<Follow> for RingActor {
                 Err(RequestError::LayoutRefused { cause })
             }));
         }
-        if self.change_vote.refuses_buckets_of(&state, &known) {
-            let cause = format!(
-                "the change to epoch {} is being cancelled: try again",
-                state.epoch.number
-            );
-            return Box::pin(wrap_future(async {
-                Err(RequestError::LayoutRefused { cause })
-            }));
-        }
         // A layout that was already submitted to the store is never replaced by an older layout.
         let state = known.heard(state).unwrap_or(known);
         if self

@@ -2,11 +2,12 @@
 //!
 //! ```text
 //!   copying ── a majority of the old members confirm ──► reading new: too late
-//!           └─ half of them cancel ────────────────────► the next epoch, with the old owners
+//!           └─ half of them cancel ── Paxos among them ► the next epoch, with the old owners
 //! ```
 //!
 //! Each old member casts one durable vote on a change, so a change is never both confirmed and cancelled. Until the
-//! vote is decided, the old owners have every acknowledged write, and serve all reads.
+//! vote is decided, the old owners have every acknowledged write, and serve all reads. The cancelling epoch is the
+//! next layout after a metadata revision like any other, so it has every revision that was ever chosen.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +15,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::Move;
-use crate::layout::{Epoch, EpochRecord, FormerMember, LayoutState, MemberEvent, Phase, View};
+use crate::layout::{Epoch, EpochRecord, FormerMember, MemberEvent, Phase, View};
 use crate::limits::EPOCHS_KEPT_MAX;
 use crate::membership::{Member, MemberList, MemberState};
 use crate::message::client::RequestError;
@@ -47,14 +48,6 @@ impl ChangeVote {
     pub fn allows(self, wanted: Self, own: View) -> bool {
         let (epoch, phase) = (wanted.epoch, Phase::Copying);
         self == wanted || self.epoch < epoch && own <= View { epoch, phase }
-    }
-
-    /// Whether a node with this vote must refuse the new buckets of a layout: the cancelling epoch may lack these
-    /// buckets, and their creation needs a majority of the old members.
-    pub fn refuses_buckets_of(self, other: &LayoutState, own: &LayoutState) -> bool {
-        let is_cancelled = self.cancels && self.epoch == other.epoch.number;
-        let has_more = other.epoch.metadata.buckets.len() > own.epoch.metadata.buckets.len();
-        is_cancelled && other.phase <= Phase::Copying && has_more
     }
 }
 
@@ -133,42 +126,48 @@ impl Ring {
         }
     }
 
-    /// The layout that cancels the open change, if the votes suffice. `cancelled` has the layout of each voter that has
-    /// cancelled; `confirmed` counts the voters that have confirmed the change instead.
-    pub fn cancelled(
+    /// Checks that enough of the `voters` have voted to cancel the open change, so that it can't be confirmed any more.
+    pub fn check_cancel_votes(
         &self,
-        cancelled: &[LayoutState],
+        cancelled: usize,
         confirmed: usize,
         voters: usize,
-    ) -> Result<LayoutState, CancelError> {
-        let (state, epoch) = (self.layout.state(), self.layout.view().epoch);
-        let former = state.former.as_ref().ok_or(CancelError::Stable { epoch })?;
+    ) -> Result<(), CancelError> {
         if voters == 0 || 2 * confirmed > voters {
-            return Err(CancelError::TooLate { epoch });
+            return Err(CancelError::TooLate {
+                epoch: self.layout.view().epoch,
+            });
         }
-        if 2 * cancelled.len() < voters {
-            let (cancelled, silent) = (cancelled.len(), voters - cancelled.len() - confirmed);
+        if 2 * cancelled < voters {
+            let silent = voters - cancelled - confirmed;
             return Err(CancelError::TooFew {
                 cancelled,
                 silent,
                 voters,
             });
         }
-        // Each bucket that was created during the change is known to at least one of these voters.
-        let known = cancelled.iter().map(|state| &state.epoch);
-        let known = known.filter(|known| known.number == epoch);
-        let newest = known.fold(&state.epoch, |newest, known| {
-            if known.revision() > newest.revision() {
-                known
-            } else {
-                newest
-            }
-        });
-        Ok(LayoutState {
-            epoch: back_to(former, newest),
-            phase: Phase::Stable,
-            former: None,
-        })
+        Ok(())
+    }
+
+    /// The layout to propose once the votes have cancelled the change to `epoch`; `None` if it is chosen already.
+    pub fn cancellation(&self, epoch: u64) -> Result<Option<Epoch>, CancelError> {
+        let state = self.layout.state();
+        if state.epoch.has_cancelled(epoch) {
+            return Ok(None);
+        }
+        self.check_cancellable()?;
+        let former = state
+            .former
+            .as_ref()
+            .filter(|_| state.epoch.number == epoch);
+        Ok(Some(back_to(
+            former.ok_or(CancelError::TooLate { epoch })?,
+            &state.epoch,
+        )))
+    }
+
+    pub(super) fn is_cancelled_by(&self, next: &Epoch) -> bool {
+        next.has_cancelled(self.layout.view().epoch)
     }
 
     /// The member list entries that undo the staged commands of a cancelled change. Joining nodes keep running.
@@ -184,7 +183,7 @@ impl Ring {
     }
 }
 
-/// The epoch that undoes `open`. Depends on neither node nor time, so concurrent cancellations get the same epoch.
+/// The epoch that undoes `open`.
 fn back_to(former: &Epoch, open: &Epoch) -> Epoch {
     let number = open.number + 1;
     let is_member = |node| former.members.iter().any(|member| member.node == node);

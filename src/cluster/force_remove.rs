@@ -1,12 +1,14 @@
 //! The layout with which the survivors continue after a majority of the members is permanently lost (decision 52).
 
 use super::{PlanError, StageError};
+use crate::failpoints::{self, PlantedBug};
 use crate::layout::Epoch;
 use crate::layout::claim::ClaimError;
 use crate::layout::paxos::Voters;
 use crate::membership::MemberList;
 use crate::node::NodeId;
 use crate::ring::Ring;
+use std::collections::BTreeSet;
 
 /// Why the cluster can't force-remove the named members.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -101,6 +103,9 @@ impl Ring {
 
     /// The members that vote on the next epoch. An epoch that begins a lineage needs the votes of all survivors; if no
     /// member survives, all members of the new epoch must vote.
+    ///
+    /// The old members alone choose a cancellation, since the new ones may be dead. So while a change can be cancelled,
+    /// a metadata revision needs the old members too, and a cancellation never overlooks a chosen revision.
     pub fn voters(&self, next: &Epoch, list: &MemberList) -> Voters {
         let members = self.layout.state().epoch.members.iter();
         let nodes = members.map(|member| member.node);
@@ -112,14 +117,29 @@ impl Ring {
             }
             return Voters::all(nodes);
         }
+        let mut former = Vec::from_iter(self.change_voters(|node| list.is_lost(node)));
+        if self.is_cancelled_by(next) {
+            return Voters::majority(former, BTreeSet::new());
+        }
+        if self.check_cancellable().is_err()
+            || failpoints::is_planted(PlantedBug::CancelOutsidePaxos)
+        {
+            former.clear();
+        }
         let nodes: Vec<NodeId> = nodes.collect();
         let lost = nodes.iter().filter(|node| list.is_lost(**node));
         let lost = lost.copied().collect();
-        Voters::majority(nodes, lost)
+        Voters {
+            former,
+            ..Voters::majority(nodes, lost)
+        }
     }
 
     /// Whether a node may propose the next epoch: only a voter knows whether a later unanimous round has begun.
     pub fn may_propose(&self, node: NodeId, next: &Epoch) -> bool {
+        if self.is_cancelled_by(next) {
+            return self.change_voters(|_| false).contains(&node);
+        }
         let mut members = self.layout.state().epoch.members.iter();
         let is_none_left = members.all(|member| next.lineage.has_lost(member.node));
         self.is_in_epoch(node)

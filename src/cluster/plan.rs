@@ -118,6 +118,7 @@ impl Ring {
         match (own.revision() == next.after, epoch == next_epoch) {
             // A layout that only changes metadata, such as a new bucket, is allowed even during a layout change.
             (true, true) => Ok(()),
+            (true, false) if next.is_cancellation() => Ok(()),
             (true, false) => self.check_stable(),
             (false, _) => {
                 let next = next_epoch;

@@ -31,10 +31,10 @@ impl Voter<'_> {
         self.vote_after(after, ballot)?.promise(ballot)
     }
 
-    /// Phase 2 of Paxos. One layout change is open at a time, but the metadata may change meanwhile.
+    /// Phase 2 of Paxos. One layout change is open at a time, but it may be cancelled, and the metadata may change meanwhile.
     pub fn accept(self, next: Epoch, ballot: Ballot) -> Result<Unsaved<Epoch, Ballot>, Refused> {
         let View { epoch, phase } = self.layout.view();
-        if next.number != epoch && phase != Phase::Stable {
+        if next.number != epoch && phase != Phase::Stable && !next.is_cancellation() {
             return rejected(format!(
                 "the change to epoch {epoch} is still in progress ({phase})"
             ));

@@ -30,6 +30,18 @@ impl Epoch {
         self
     }
 
+    /// Whether this epoch has cancelled the epoch before it.
+    pub fn is_cancellation(&self) -> bool {
+        self.has_cancelled(self.number.saturating_sub(1))
+    }
+
+    /// Whether the history shows that the change to an earlier epoch was cancelled.
+    pub fn has_cancelled(&self, epoch: u64) -> bool {
+        self.history
+            .iter()
+            .any(|record| record.events == [MemberEvent::Cancelled { epoch }])
+    }
+
     /// Whether two epochs have the same members and owners. Their histories may differ.
     pub fn is_like(&self, other: &Self) -> bool {
         self.members == other.members && self.owners == other.owners

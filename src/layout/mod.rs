@@ -69,8 +69,8 @@ impl LayoutState {
         lineage.continues(&self.epoch.lineage) && !lineage.has_lost(node)
     }
 
-    /// The state after Paxos has chosen `epoch`: a new epoch number begins a layout change, and a new metadata revision
-    /// changes nothing else.
+    /// The state after Paxos has chosen `epoch`: a new epoch number begins or cancels a layout change, and a new
+    /// metadata revision changes nothing else.
     #[must_use]
     pub fn next(&self, epoch: Epoch) -> Self {
         if epoch.number == self.epoch.number {
@@ -79,11 +79,18 @@ impl LayoutState {
                 ..self.clone()
             };
         }
+        // The old owners still have all data.
+        let phase = if epoch.is_cancellation() {
+            Phase::Stable
+        } else {
+            Phase::Announced
+        };
         Self {
             epoch,
-            phase: Phase::Announced,
+            phase,
             former: Some(self.epoch.clone()),
         }
+        .in_phase(phase)
     }
 
     /// The layout to follow after a peer has sent `other`; `None` if `other` has nothing newer.

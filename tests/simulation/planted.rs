@@ -36,6 +36,7 @@ const BAD_DISKS: &[Feature] = &[
 
 /// Each bug, and what shows it soonest.
 const BUGS: &[(PlantedBug, Shown)] = &[
+    (PlantedBug::CancelOutsidePaxos, InMix),
     (
         PlantedBug::LoseFoldedIncrements,
         In(cases::data_types::of_a_counter_across_restarts),

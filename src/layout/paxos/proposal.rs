@@ -19,6 +19,8 @@ pub trait Value: Clone {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Voters {
     pub nodes: Vec<NodeId>,
+    /// A second group that has to agree too, as in the joint consensus of Raft (Ongaro and Ousterhout, 2014, section 6).
+    pub former: Vec<NodeId>,
     /// The force-removed nodes, which never vote again.
     pub lost: BTreeSet<NodeId>,
     /// Whether all voters have to agree, starting with the first round.
@@ -31,6 +33,7 @@ impl Voters {
         let are_all_asked = false;
         Self {
             nodes,
+            former: Vec::new(),
             lost,
             are_all_asked,
         }
@@ -40,6 +43,7 @@ impl Voters {
     pub fn all(nodes: Vec<NodeId>) -> Self {
         Self {
             nodes,
+            former: Vec::new(),
             lost: BTreeSet::new(),
             are_all_asked: true,
         }

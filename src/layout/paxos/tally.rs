@@ -1,13 +1,16 @@
 //! The replies of the voters to one request.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Ballot, Refused, Voters};
 use crate::node::NodeId;
 
-/// The replies so far, by voter.
+/// The replies so far, in each group of voters.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Tally {
+pub(super) struct Tally(Vec<Group>);
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct Group {
     /// The number of voters that have to agree.
     required: usize,
     replies: BTreeMap<NodeId, Reply>,
@@ -57,11 +60,51 @@ pub struct VotersMissing {
 }
 
 impl Tally {
-    /// An empty tally, which needs a majority, or in a unanimous round every voter that is not force-removed.
     pub(super) fn of(voters: &Voters, ballot: Ballot) -> Self {
-        let majority = voters.nodes.len() / 2 + 1;
-        let replies: BTreeMap<_, _> = voters
-            .nodes
+        let former = Some(&voters.former).filter(|former| !former.is_empty());
+        let groups = [&voters.nodes].into_iter().chain(former);
+        Self(
+            groups
+                .map(|nodes| Group::of(nodes, voters, ballot))
+                .collect(),
+        )
+    }
+
+    /// The voters that have not replied yet.
+    pub(super) fn awaited(&self) -> Vec<NodeId> {
+        let replies = self.0.iter().flat_map(|group| &group.replies);
+        let awaited = replies.filter(|(_, reply)| **reply == Reply::Awaited);
+        Vec::from_iter(BTreeSet::from_iter(awaited.map(|(voter, _)| *voter)))
+    }
+
+    pub(super) fn record(&mut self, voter: NodeId, reply: Reply) {
+        self.0
+            .iter_mut()
+            .for_each(|group| group.record(voter, reply.clone()));
+    }
+
+    /// The outcome in the group that is furthest from agreement.
+    pub(super) fn outcome(&self) -> Outcome {
+        let distance = |outcome: &Outcome| match outcome {
+            Outcome::Agreed => 0,
+            Outcome::Open => 1,
+            Outcome::Preempted => 2,
+            Outcome::VotesLost => 3,
+            Outcome::Missing(_) => 4,
+        };
+        self.0
+            .iter()
+            .map(Group::outcome)
+            .max_by_key(distance)
+            .unwrap_or(Outcome::Open)
+    }
+}
+
+impl Group {
+    /// An empty group, which needs a majority, or in a unanimous round every voter that is not force-removed.
+    fn of(nodes: &[NodeId], voters: &Voters, ballot: Ballot) -> Self {
+        let majority = nodes.len() / 2 + 1;
+        let replies: BTreeMap<_, _> = nodes
             .iter()
             .map(|voter| match voters.lost.contains(voter) {
                 true => (*voter, Reply::Lost),
@@ -76,15 +119,8 @@ impl Tally {
         Self { required, replies }
     }
 
-    /// The voters that have not replied yet.
-    pub(super) fn awaited(&self) -> Vec<NodeId> {
-        let awaited = self.replies.iter();
-        let awaited = awaited.filter(|(_, reply)| **reply == Reply::Awaited);
-        awaited.map(|(voter, _)| *voter).collect()
-    }
-
     /// Records a voter's reply, unless the voter has agreed already: a later reply answers a duplicate request.
-    pub(super) fn record(&mut self, voter: NodeId, reply: Reply) {
+    fn record(&mut self, voter: NodeId, reply: Reply) {
         if let Some(known) = self.replies.get_mut(&voter)
             && *known != Reply::Agreed
         {
@@ -92,7 +128,7 @@ impl Tally {
         }
     }
 
-    pub(super) fn outcome(&self) -> Outcome {
+    fn outcome(&self) -> Outcome {
         let required = self.required;
         let agreed = self.count(|reply| *reply == Reply::Agreed);
         let awaited = self.count(|reply| *reply == Reply::Awaited);
