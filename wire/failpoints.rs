@@ -241,13 +241,15 @@ pub enum PlantedBug {
     AcceptAnyCertificate = 111,
     /// The HTTP API serves a page of another origin.
     ServeAnyOrigin = 112,
+    /// A delayed attempt of an operator's command is applied after its acknowledged retry.
+    ForgetCommandIds = 128,
     /// A cancellation takes the metadata that its node knows, while the new members go on choosing revisions.
     CancelOutsidePaxos = 127,
 }
 
 impl PlantedBug {
     /// Every bug with its name.
-    pub const ALL: [(&'static str, Self); 115] = [
+    pub const ALL: [(&'static str, Self); 116] = [
         ("acknowledge-before-write", Self::AcknowledgeBeforeWrite),
         ("skip-the-overlay", Self::SkipTheOverlay),
         ("reuse-an-origin", Self::ReuseAnOrigin),
@@ -374,6 +376,7 @@ impl PlantedBug {
         ("let-readers-write", Self::LetReadersWrite),
         ("accept-any-certificate", Self::AcceptAnyCertificate),
         ("serve-any-origin", Self::ServeAnyOrigin),
+        ("forget-command-ids", Self::ForgetCommandIds),
         ("cancel-outside-paxos", Self::CancelOutsidePaxos),
     ];
 

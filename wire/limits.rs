@@ -287,6 +287,10 @@ pub const BUCKETS_MAX: usize = 1024;
 /// than this has to start with an empty directory.
 pub const DELETED_BUCKETS_MAX: usize = 16 * 1024;
 
+/// The request ids of commands that the metadata remembers. A delayed attempt is recognized until this many further
+/// commands have followed; each id takes nine bytes in every layout.
+pub const COMMAND_IDS_MAX: usize = 256;
+
 /// A counter's record has one version for each origin that has incremented it. Beyond this many, an owner folds them.
 pub const COUNTER_VERSIONS_MAX: usize = 12;
 

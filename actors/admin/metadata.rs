@@ -4,7 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cartwheel::bucket::Bucket;
+use cartwheel::cluster::CommandId;
+use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::layout::Epoch;
+use cartwheel::message::client::BucketEdit;
 use cartwheel::message::client::LayoutCancel;
 use cartwheel::message::client::{
     BucketChange, BucketCreate, BucketDescription, BucketList, Jobs, JobsChange, JobsDescription,
@@ -49,54 +52,93 @@ impl MetadataAdmin {
         let own = self.clone();
         router.route_within(move |LayoutCancel {}, wait| own.clone().cancel(wait));
         let own = self.clone();
-        router.route_within(move |change, wait| own.clone().change_jobs(change, wait));
-        let own = self.clone();
-        router.route_within(move |change, wait| own.clone().change_bucket(change, wait));
-        router.route_within(move |BucketCreate { bucket }, wait| {
-            self.clone().create(bucket.resolved(), wait)
+        router.route_command(move |change: JobsChange, wait, is_repeated| {
+            own.clone()
+                .change_jobs(change, own.command_id(change.request, is_repeated), wait)
         });
+        let own = self.clone();
+        router.route_command(move |change: BucketChange, wait, is_repeated| {
+            let command = own.command_id(change.request, is_repeated);
+            own.clone().change_bucket(change, command, wait)
+        });
+        router.route_command(move |BucketCreate { bucket, request }, wait, is_repeated| {
+            self.clone().create(
+                bucket.resolved(),
+                self.command_id(request, is_repeated),
+                wait,
+            )
+        });
+    }
+
+    /// A command without an id gets one too, by which this node finds out that a rival has completed its proposal.
+    pub(super) fn command_id(&self, request: u64, is_repeated: bool) -> CommandId {
+        if request == 0 || failpoints::is_planted(PlantedBug::ForgetCommandIds) {
+            return CommandId {
+                request: self.layouts.entropy.fork().next_u64(),
+                is_repeated: false,
+            };
+        }
+        CommandId {
+            request,
+            is_repeated,
+        }
     }
 
     async fn create(
         self,
         bucket: Bucket,
+        command: CommandId,
         wait: Duration,
     ) -> Result<BucketDescription, RequestError> {
         if self.layouts.ring.read().bucket(&bucket.name).is_ok() {
             // The bucket may have been deleted since. Without a majority, the proposal fails too.
             let _ = self.source.ask_all().await;
         }
-        let next =
-            |ring: &Ring| ring.with_bucket(bucket.clone(), &mut *self.layouts.entropy.fork());
-        let next = |ring: &Ring| Ok(next(ring)?.into_epoch());
-        let ring = self.revise(wait, next).await?;
-        let bucket = Bucket::clone(ring.bucket(&bucket.name)?);
+        let next = |ring: &Ring| {
+            Ok(ring
+                .with_bucket(bucket.clone(), &mut *self.layouts.entropy.fork())?
+                .into_epoch())
+        };
+        let ring = self
+            .revise(wait, |ring| ring.with_command(command, || next(ring)))
+            .await?;
+        let bucket = Bucket::clone(ring.bucket(&bucket.name).map_err(|_| deleted_since())?);
         Ok(BucketDescription { bucket })
     }
 
     async fn change_bucket(
         self,
-        BucketChange { name, id, change }: BucketChange,
+        BucketChange {
+            name, id, change, ..
+        }: BucketChange,
+        command: CommandId,
         wait: Duration,
     ) -> Result<Vec<BucketDescription>, RequestError> {
         self.refresh("changes of buckets").await?;
-        let id = match id {
-            Some(id) => id,
-            None => self.layouts.ring.read().bucket(&name)?.id,
-        };
         let next = |ring: &Ring| {
+            let id = id.map_or_else(|| ring.bucket(&name).map(|bucket| bucket.id), Ok)?;
             ring.with_changed_bucket(&name, id, change, &mut *self.layouts.entropy.fork())
         };
-        Ok(list(&*self.revise(wait, next).await?))
+        let ring = self
+            .revise(wait, |ring| ring.with_command(command, || next(ring)))
+            .await?;
+        if id.is_none() && change != BucketEdit::Delete && ring.bucket(&name).is_err() {
+            return Err(deleted_since());
+        }
+        Ok(list(&ring))
     }
 
     async fn change_jobs(
         self,
         change: JobsChange,
+        command: CommandId,
         wait: Duration,
     ) -> Result<JobsDescription, RequestError> {
         self.refresh("job settings").await?;
-        self.revise(wait, |ring| Ok(ring.with_jobs(change))).await?;
+        self.revise(wait, |ring| {
+            ring.with_command(command, || Ok(ring.with_jobs(change)))
+        })
+        .await?;
         let jobs = self.layouts.peers.call(self.layouts.node, Jobs {}).await;
         jobs.map_err(CallError::into_refusal)
     }
@@ -190,6 +232,13 @@ impl MetadataAdmin {
         let saved = join_all(pushes).await.into_iter().flatten();
         ring.check_saved(&saved.chain([self.layouts.node]).collect())
     }
+}
+
+/// The error of a command that was applied, and so must not look refused, but has no bucket to reply with.
+fn deleted_since() -> RequestError {
+    let cause =
+        "another command has deleted the bucket meanwhile: see `cartwheel bucket list`".to_owned();
+    RequestError::LayoutUndecided { cause }
 }
 
 fn list(ring: &Ring) -> Vec<BucketDescription> {

@@ -4,6 +4,7 @@ use std::future::ready;
 use std::time::Duration;
 
 use cartwheel::auth::HashedChange;
+use cartwheel::cluster::CommandId;
 use cartwheel::message::client::{RequestError, UserChange, UserDescription, UserList};
 use cartwheel::ring::Ring;
 
@@ -22,7 +23,10 @@ impl UserAdmin {
     pub fn routes(self, router: &mut Router) {
         let own = self.clone();
         router.route(move |_: UserList| ready(Ok(own.list())));
-        router.route_within(move |change, wait| self.clone().change(change, wait));
+        router.route_command(move |change: UserChange, wait, is_repeated| {
+            let command = self.metadata.command_id(change.request, is_repeated);
+            self.clone().change(change, command, wait)
+        });
     }
 
     fn list(&self) -> Vec<UserDescription> {
@@ -35,6 +39,7 @@ impl UserAdmin {
     async fn change(
         self,
         change: UserChange,
+        command: CommandId,
         wait: Duration,
     ) -> Result<Vec<UserDescription>, RequestError> {
         if !self.has_tls {
@@ -45,7 +50,12 @@ impl UserAdmin {
         }
         self.metadata.refresh("changes of users").await?;
         let layouts = &self.metadata.layouts;
-        let password = layouts.ring.read().users().check(&change)?.cloned();
+        let ring = layouts.ring.current();
+        let password = if ring.has_applied(command.request) {
+            None
+        } else {
+            ring.users().check(&change)?.cloned()
+        };
         let mut hash = None;
         if let Some(password) = password {
             let mut entropy = layouts.entropy.fork();
@@ -54,7 +64,8 @@ impl UserAdmin {
             hash = Some(hashed.ok_or(RequestError::Restarted { node: layouts.node })?);
         }
         let change = HashedChange { change, hash };
-        let next = |ring: &Ring| change.next(&ring.layout().state().epoch);
+        let next =
+            |ring: &Ring| ring.with_command(command, || change.next(&ring.layout().state().epoch));
         Ok(self.metadata.revise(wait, next).await?.users().describe())
     }
 }

@@ -23,6 +23,8 @@ struct Envelope {
     len: Option<usize>,
     /// The time that the sender waits for the reply.
     wait: Duration,
+    /// Whether the sender may have sent the request before.
+    is_repeated: bool,
 }
 
 /// A request, wrapped as a message for the handling actor.
@@ -69,6 +71,20 @@ impl Router {
         F: Future<Output = Result<M::Reply, RequestError>> + 'static,
     {
         self.insert(move |message, envelope| Box::pin(handler(message, envelope.wait)));
+    }
+
+    /// Like `route_within`, for a handler that also learns whether the request is a repeat.
+    pub fn route_command<M, F>(
+        &mut self,
+        handler: impl Fn(M, Duration, bool) -> F + Send + Sync + 'static,
+    ) where
+        M: Message + 'static,
+        M::Reply: 'static,
+        F: Future<Output = Result<M::Reply, RequestError>> + 'static,
+    {
+        self.insert(move |message, envelope| {
+            Box::pin(handler(message, envelope.wait, envelope.is_repeated))
+        });
     }
 
     /// Like `route`, for a handler that also gets the encoded length of the message.
@@ -123,9 +139,15 @@ impl Router {
     }
 
     /// Handles an encoded message, within `wait`.
-    pub fn encoded(&self, kind: Kind, body: Bytes, wait: Duration) -> Reply<Bytes> {
+    pub fn encoded(
+        &self,
+        kind: Kind,
+        body: Bytes,
+        wait: Duration,
+        is_repeated: bool,
+    ) -> Reply<Bytes> {
         match self.handlers.get(&kind) {
-            Some(handler) => handler.encoded(kind, body, wait),
+            Some(handler) => handler.encoded(kind, body, wait, is_repeated),
             None => {
                 let Kind(kind) = kind;
                 Box::pin(async move { Err(RequestError::UnknownKind { kind }) })
@@ -136,7 +158,7 @@ impl Router {
 
 trait ErasedHandler: Send + Sync {
     fn typed(&self, message: Box<dyn Any>, wait: Duration) -> Reply<Box<dyn Any>>;
-    fn encoded(&self, kind: Kind, body: Bytes, wait: Duration) -> Reply<Bytes>;
+    fn encoded(&self, kind: Kind, body: Bytes, wait: Duration, is_repeated: bool) -> Reply<Bytes>;
 }
 
 struct TypedHandler<M: Message> {
@@ -153,15 +175,29 @@ where
             let kind = M::KIND.0;
             return Box::pin(async move { Err(RequestError::UnknownKind { kind }) });
         };
-        let reply = (self.handle)(*message, Envelope { len: None, wait });
+        let reply = (self.handle)(
+            *message,
+            Envelope {
+                len: None,
+                wait,
+                is_repeated: false,
+            },
+        );
         Box::pin(async move { Ok(Box::new(reply.await?) as Box<dyn Any>) })
     }
 
-    fn encoded(&self, kind: Kind, body: Bytes, wait: Duration) -> Reply<Bytes> {
+    fn encoded(&self, kind: Kind, body: Bytes, wait: Duration, is_repeated: bool) -> Reply<Bytes> {
         match decode::<M>(kind, &body) {
             Ok(message) => {
                 let len = Some(body.len());
-                let reply = (self.handle)(message, Envelope { len, wait });
+                let reply = (self.handle)(
+                    message,
+                    Envelope {
+                        len,
+                        wait,
+                        is_repeated,
+                    },
+                );
                 Box::pin(async move { Ok(encode_as(kind, &reply.await?)) })
             }
             Err(error) => {

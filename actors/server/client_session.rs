@@ -214,8 +214,13 @@ impl Session {
     fn handle(&self, reply_to: ReplyTo, frame: Frame) {
         let (services, caller) = (Arc::clone(&self.services), self.caller.clone());
         actix_rt::spawn(async move {
-            let handled =
-                services.handle_client(&caller, frame.kind, frame.body, frame.remaining_ms);
+            let handled = services.handle_client(
+                &caller,
+                frame.kind,
+                frame.body,
+                frame.remaining_ms,
+                frame.flags == Flags::REPEATED,
+            );
             reply_to.reply(handled.await.map(ClientReply::Encoded));
         });
     }

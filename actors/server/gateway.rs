@@ -128,7 +128,8 @@ impl Gateway {
         }
     }
 
-    /// Sends a request off the hot path to this node. A timeout of zero is the node's default.
+    /// Sends a request off the hot path to this node. A timeout of zero is the node's default. The caller can't tell a
+    /// first attempt from a retry, so a command with a request id counts as a repeat.
     pub async fn ask<M: Message>(
         &self,
         caller: &Caller,
@@ -137,7 +138,7 @@ impl Gateway {
     ) -> Result<M::Reply, RequestError> {
         let reply = self
             .services
-            .handle_client(caller, M::KIND, encode(message), timeout_ms)
+            .handle_client(caller, M::KIND, encode(message), timeout_ms, true)
             .await?;
         decode(M::KIND, &reply).map_err(|error| RequestError::Malformed {
             kind: M::KIND.0,

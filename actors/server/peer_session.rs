@@ -291,7 +291,8 @@ impl PeerSession {
             return;
         };
         actix_rt::spawn(async move {
-            let handled = services.handle(frame.kind, frame.body, frame.remaining_ms, len_max);
+            let handled =
+                services.handle(frame.kind, frame.body, frame.remaining_ms, false, len_max);
             let outcome = handled.await;
             // Release the credit before replying, because the peer may send its next call at once.
             drop(credit);

@@ -75,6 +75,7 @@ impl Services {
         kind: Kind,
         body: Bytes,
         remaining_ms: u32,
+        is_repeated: bool,
     ) -> Result<Bytes, RequestError> {
         let authorized = self
             .auth
@@ -86,7 +87,7 @@ impl Services {
                 command
                     .iter()
                     .for_each(|command| caller.audit(command, "received"));
-                self.handle(kind, body, remaining_ms, CLIENT_REPLY_LEN_MAX)
+                self.handle(kind, body, remaining_ms, is_repeated, CLIENT_REPLY_LEN_MAX)
                     .await
             }
             Err(error) => Err(error),
@@ -103,10 +104,12 @@ impl Services {
         kind: Kind,
         body: Bytes,
         remaining_ms: u32,
+        is_repeated: bool,
         len_max: usize,
     ) -> Result<Bytes, RequestError> {
         let wait = self.shards.time_limit(remaining_ms);
-        let handled = tokio::time::timeout(wait, self.router.encoded(kind, body, wait)).await;
+        let handled =
+            tokio::time::timeout(wait, self.router.encoded(kind, body, wait, is_repeated)).await;
         let outcome = handled.unwrap_or_else(|_| Err(RequestError::no_reply_within(wait)));
         outcome.and_then(|body| unless_too_large(body, len_max))
     }

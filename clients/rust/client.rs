@@ -47,7 +47,13 @@ impl Client {
     /// Creates a bucket; a majority of the members must be up. The nodes choose the bucket's id. Creating a bucket that
     /// exists with the same policy succeeds.
     pub async fn create_bucket(&self, policy: BucketPolicy) -> Result<BucketPolicy, Error> {
-        Ok(self.ask(&BucketCreate { bucket: policy }).await?.bucket)
+        Ok(self
+            .ask(&BucketCreate {
+                bucket: policy,
+                request: self.command_id(),
+            })
+            .await?
+            .bucket)
     }
 
     /// Lists all buckets.
@@ -79,26 +85,19 @@ impl Client {
         self.change_bucket(name, BucketEdit::Delete).await.map(drop)
     }
 
-    /// Names the bucket by its id too, so that a retry never truncates or deletes a second time.
     async fn change_bucket(
         &self,
         name: &str,
         change: BucketEdit,
     ) -> Result<Vec<BucketPolicy>, Error> {
-        // An empty update asks a majority. A list may come from a node that has missed a truncation.
-        let lookup = BucketChange {
-            name: name.to_owned(),
-            id: None,
-            change: BucketEdit::Update(BucketUpdate::default()),
-        };
-        let known = self
-            .ask(&lookup)
-            .await?
-            .into_iter()
-            .map(|description| description.bucket);
-        let (id, name) = (Some(named(known.collect(), name)?.id), lookup.name);
+        let (name, request) = (name.to_owned(), self.command_id());
         let buckets = self
-            .ask(&BucketChange { name, id, change })
+            .ask(&BucketChange {
+                name,
+                id: None,
+                change,
+                request,
+            })
             .await?
             .into_iter();
         Ok(buckets.map(|description| description.bucket).collect())
@@ -146,7 +145,12 @@ impl Client {
         kind: JobKind,
         change: JobChange,
     ) -> Result<JobsDescription, Error> {
-        self.ask(&JobsChange { kind, change }).await
+        self.ask(&JobsChange {
+            kind,
+            change,
+            request: self.command_id(),
+        })
+        .await
     }
 
     /// Lists all users; none in a cluster without TLS.
@@ -163,6 +167,7 @@ impl Client {
         self.ask(&UserChange {
             name: name.to_owned(),
             change,
+            request: self.command_id(),
         })
         .await
     }
@@ -231,6 +236,11 @@ impl Client {
     /// be idempotent.
     pub async fn ask<M: Message>(&self, message: &M) -> Result<M::Reply, Error> {
         self.0.exchange().ask(message, self.0.time(None)).await
+    }
+
+    /// An id by which the nodes recognize the retries of a command. It fits into a number of JSON.
+    fn command_id(&self) -> u64 {
+        (u128::from_be_bytes(self.new_request_id().0) as u64 >> 11).max(1)
     }
 
     pub(crate) fn shared(&self) -> &Arc<Shared> {

@@ -63,7 +63,7 @@ pub fn commands() -> Vec<Route> {
     let create: Handler = |mut call| {
         Box::pin(async move {
             let bucket = call.json::<NewBucket>().await?.policy();
-            call.ok(&call.ask(&BucketCreate { bucket }).await?)
+            call.ok(&call.ask(&BucketCreate { bucket, request: 0 }).await?)
         })
     };
     vec![

@@ -79,5 +79,12 @@ async fn send(
 ) -> Result<Response, Problem> {
     let name = call.bucket.clone();
 
-    call.ok(&call.ask(&BucketChange { name, id, change }).await?)
+    call.ok(&call
+        .ask(&BucketChange {
+            name,
+            id,
+            change,
+            request: 0,
+        })
+        .await?)
 }

@@ -21,7 +21,7 @@ impl Users {
     /// Checks a change once, before its first proposal. Returns the password that the caller has to hash.
     pub fn check<'a>(
         &self,
-        UserChange { name, change }: &'a UserChange,
+        UserChange { name, change, .. }: &'a UserChange,
     ) -> Result<Option<&'a Password>, RequestError> {
         if !is_plain_name(name) || node_of(name).is_some() {
             return Err(bad(
@@ -82,6 +82,7 @@ impl Users {
             self.check(&UserChange {
                 name: name.clone(),
                 change,
+                request: 0,
             })?;
             let user = User {
                 password: password.clone(),
@@ -132,7 +133,7 @@ impl HashedChange {
     }
 
     fn apply(&self, Users(users): &mut Users, since: u32) -> Result<(), RequestError> {
-        let UserChange { name, change } = &self.change;
+        let UserChange { name, change, .. } = &self.change;
         match (change, users.get_mut(name)) {
             (UserEdit::Add { grants, .. }, None) => {
                 users.insert(

@@ -17,7 +17,7 @@ pub fn bucket_of(kind: Kind, body: &[u8]) -> Result<Option<String>, RequestError
         List::KIND => decode(kind, body).map(|List { bucket, .. }| bucket),
         Locate::KIND => decode(kind, body).map(|Locate { bucket, .. }| bucket),
         Tombstone::KIND => decode(kind, body).map(|Tombstone { bucket, .. }| bucket),
-        BucketCreate::KIND => decode(kind, body).map(|BucketCreate { bucket }| bucket.name),
+        BucketCreate::KIND => decode(kind, body).map(|BucketCreate { bucket, .. }| bucket.name),
         BucketChange::KIND => decode(kind, body).map(|BucketChange { name, .. }| name),
         Scan::KIND => decode(kind, body).map(|Scan { bucket, .. }| bucket),
         _ => return Ok(None),

@@ -7,6 +7,7 @@ fn changed(epoch: &Epoch, name: &str, change: UserEdit) -> Result<Epoch, String>
     let change = UserChange {
         name: name.to_owned(),
         change,
+        request: 0,
     };
     let password = epoch
         .metadata
@@ -144,6 +145,7 @@ fn the_audit_log_has_no_password_and_one_line_for_a_command() {
     let change = UserChange {
         name: "a\nb".to_owned(),
         change: add(Some("hunter22"), "*", Role::Read),
+        request: 0,
     };
     let line = audited(UserChange::KIND, &encode(&change)).unwrap();
     assert!(

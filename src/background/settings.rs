@@ -31,7 +31,7 @@ impl JobSettings {
     }
 
     #[must_use]
-    pub fn changed(&self, JobsChange { kind, change }: JobsChange) -> Self {
+    pub fn changed(&self, JobsChange { kind, change, .. }: JobsChange) -> Self {
         let (mut all, mut setting) = (self.0.clone(), self.of(kind));
         match change {
             JobChange::Pause => setting.is_paused = true,

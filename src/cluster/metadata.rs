@@ -7,7 +7,7 @@ use crate::entropy::Entropy;
 use crate::failpoints::{self, PlantedBug};
 use crate::key::BucketId;
 use crate::layout::Epoch;
-use crate::limits::{BUCKET_NAME_LEN_MAX, BUCKETS_MAX, DELETED_BUCKETS_MAX};
+use crate::limits::{BUCKET_NAME_LEN_MAX, BUCKETS_MAX, COMMAND_IDS_MAX, DELETED_BUCKETS_MAX};
 use crate::message::client::{BucketEdit, JobsChange, RequestError};
 use crate::node::NodeId;
 use crate::ring::Ring;
@@ -31,7 +31,48 @@ impl NewBucket {
     }
 }
 
+/// The attempts of one command that changes the metadata.
+#[derive(Clone, Copy, Debug)]
+pub struct CommandId {
+    pub request: u64,
+    /// Whether an earlier attempt may still be on its way.
+    pub is_repeated: bool,
+}
+
 impl Ring {
+    /// The layout that applies a command once: `next` with the command's id, or `None` if the metadata has that id.
+    ///
+    /// A repeat that finds nothing to change records its id too, or its first attempt could undo a later command.
+    pub fn with_command(
+        &self,
+        CommandId {
+            request,
+            is_repeated,
+        }: CommandId,
+        next: impl FnOnce() -> Result<Option<Epoch>, RequestError>,
+    ) -> Result<Option<Epoch>, RequestError> {
+        if self.has_applied(request) {
+            return Ok(None);
+        }
+        let next =
+            next()?.or_else(|| is_repeated.then(|| self.layout.state().epoch.revised(|_| {})));
+        Ok(next.map(|mut next| {
+            let commands = &mut next.metadata.commands;
+            commands.drain(..(commands.len() + 1).saturating_sub(COMMAND_IDS_MAX));
+            commands.push(request);
+            next
+        }))
+    }
+
+    pub fn has_applied(&self, request: u64) -> bool {
+        self.layout
+            .state()
+            .epoch
+            .metadata
+            .commands
+            .contains(&request)
+    }
+
     /// The layout with a new bucket, whose id is minted here.
     pub fn with_bucket(
         &self,

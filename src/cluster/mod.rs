@@ -18,7 +18,7 @@ mod warnings;
 
 pub use cancel::{CancelError, ChangeVote};
 pub use force_remove::SurvivorsError;
-pub use metadata::NewBucket;
+pub use metadata::{CommandId, NewBucket};
 pub use phases::{Move, Reports};
 pub use plan::PlanError;
 pub use progress::Progress;

@@ -109,7 +109,11 @@ impl Ring {
 
 fn change_gc(metadata: &mut Metadata, change: JobChange) {
     let kind = JobKind::Gc;
-    metadata.jobs = metadata.jobs.changed(JobsChange { kind, change });
+    metadata.jobs = metadata.jobs.changed(JobsChange {
+        kind,
+        change,
+        request: 0,
+    });
 }
 
 #[cfg(test)]

@@ -23,4 +23,6 @@ pub struct Metadata {
     pub restoring: Option<String>,
     /// Whether a restore has ended. Tombstone GC may have closed its origins since, so a second restore would lose records.
     pub was_restored: bool,
+    /// The request ids of the last commands that were applied, oldest first.
+    pub commands: Vec<u64>,
 }

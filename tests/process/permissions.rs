@@ -118,6 +118,7 @@ fn body_of(name: &str) -> Bytes {
         }),
         "BucketCreate" => encode(&BucketCreate {
             bucket: BucketPolicy::default_bucket(3),
+            request: 0,
         }),
         _ => body_without_key(name),
     }
@@ -133,6 +134,7 @@ fn body_without_key(name: &str) -> Bytes {
             name: "default".to_owned(),
             id: None,
             change: BucketEdit::Update(BucketUpdate::default()),
+            request: 0,
         }),
         _ => encode(&true),
     }

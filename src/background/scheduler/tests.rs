@@ -9,7 +9,11 @@ fn at(millis: u64) -> Moment {
 }
 
 fn change(scheduler: &mut Scheduler<JobKind>, kind: JobKind, change: JobChange) {
-    let settings = scheduler.settings.changed(JobsChange { kind, change });
+    let settings = scheduler.settings.changed(JobsChange {
+        kind,
+        change,
+        request: 0,
+    });
     scheduler.configure(&settings);
 }
 

@@ -17,7 +17,10 @@ pub fn examples() -> Vec<Example> {
     vec![
         request(
             "last writer wins, buffered",
-            BucketCreate { bucket: carts() },
+            BucketCreate {
+                bucket: carts(),
+                request: 4711,
+            },
         ),
         reply::<BucketCreate>("created", described(carts())),
         request("all", BucketList {}),
@@ -59,6 +62,7 @@ fn change(change: BucketEdit) -> BucketChange {
         name,
         id: Some(id),
         change,
+        request: 4711,
     }
 }
 

@@ -16,6 +16,7 @@ pub fn examples() -> Vec<Example> {
             JobsChange {
                 kind: JobKind::Rebalance,
                 change,
+                request: 4711,
             },
         )
     };

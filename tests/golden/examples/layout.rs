@@ -264,6 +264,7 @@ fn epoch() -> Epoch {
             jobs: JobSettings::default().changed(JobsChange {
                 kind: JobKind::Scrub,
                 change: JobChange::Pause,
+                request: 4711,
             }),
         },
     }

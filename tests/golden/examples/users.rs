@@ -13,6 +13,7 @@ pub fn examples() -> Vec<Example> {
             UserChange {
                 name: "shop".to_owned(),
                 change,
+                request: 4711,
             },
         )
     };

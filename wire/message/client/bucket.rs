@@ -11,6 +11,9 @@ use crate::quorum::QuorumKind;
 pub struct BucketCreate {
     /// The policy of the new bucket. The node ignores the id in the policy, and assigns a new id.
     pub bucket: Bucket,
+    /// A random number that is the same in all attempts of the command, so that it takes effect once; zero for none.
+    #[serde(default)]
+    pub request: u64,
 }
 
 /// Requests all buckets.
@@ -32,6 +35,9 @@ pub struct BucketChange {
     #[serde(default)]
     pub id: Option<BucketId>,
     pub change: BucketEdit,
+    /// A random number that is the same in all attempts of the command, so that it takes effect once; zero for none.
+    #[serde(default)]
+    pub request: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

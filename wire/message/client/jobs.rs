@@ -67,6 +67,9 @@ pub struct Jobs {}
 pub struct JobsChange {
     pub kind: JobKind,
     pub change: JobChange,
+    /// A random number that is the same in all attempts of the command, so that it takes effect once; zero for none.
+    #[serde(default)]
+    pub request: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

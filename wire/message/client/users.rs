@@ -79,6 +79,9 @@ pub struct UserList {}
 pub struct UserChange {
     pub name: String,
     pub change: UserEdit,
+    /// A random number that is the same in all attempts of the command, so that it takes effect once; zero for none.
+    #[serde(default)]
+    pub request: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
