@@ -241,6 +241,8 @@ pub enum PlantedBug {
     AcceptAnyCertificate = 111,
     /// The HTTP API serves a page of another origin.
     ServeAnyOrigin = 112,
+    /// The median of the clocks counts as verified if a majority has replied, although the clocks disagree.
+    VerifyByTheMidpoint = 129,
     /// A delayed attempt of an operator's command is applied after its acknowledged retry.
     ForgetCommandIds = 128,
     /// A cancellation takes the metadata that its node knows, while the new members go on choosing revisions.
@@ -249,7 +251,7 @@ pub enum PlantedBug {
 
 impl PlantedBug {
     /// Every bug with its name.
-    pub const ALL: [(&'static str, Self); 116] = [
+    pub const ALL: [(&'static str, Self); 117] = [
         ("acknowledge-before-write", Self::AcknowledgeBeforeWrite),
         ("skip-the-overlay", Self::SkipTheOverlay),
         ("reuse-an-origin", Self::ReuseAnOrigin),
@@ -376,6 +378,7 @@ impl PlantedBug {
         ("let-readers-write", Self::LetReadersWrite),
         ("accept-any-certificate", Self::AcceptAnyCertificate),
         ("serve-any-origin", Self::ServeAnyOrigin),
+        ("verify-by-the-midpoint", Self::VerifyByTheMidpoint),
         ("forget-command-ids", Self::ForgetCommandIds),
         ("cancel-outside-paxos", Self::CancelOutsidePaxos),
     ];

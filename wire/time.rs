@@ -39,6 +39,11 @@ impl Moment {
 #[serde(transparent)]
 pub struct WallTime(pub u64);
 
+impl WallTime {
+    /// The time of a node that never had a verified one. No value has expired at this time.
+    pub const UNKNOWN: Self = Self(0);
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

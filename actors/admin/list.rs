@@ -12,6 +12,7 @@ use cartwheel::message::replica::{ReplicaList, ReplicaListed};
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
 use cartwheel::store::{Range, RangeRead, SliceId};
+use cartwheel::time::WallTime;
 use futures::stream::{FuturesUnordered, StreamExt};
 
 use crate::bridge::{CallError, Peers, Router};
@@ -111,12 +112,10 @@ impl ListAdmin {
                 break;
             }
         }
+        let now = self.cluster_clock.verified().unwrap_or(WallTime::UNKNOWN);
+        excerpt.check_time(&all, now)?;
         // Take the view after the read: cleanup may have dropped the slice meanwhile.
-        Ok(excerpt.answer(
-            self.ring.read().layout().view(),
-            all,
-            self.cluster_clock.now(),
-        ))
+        Ok(excerpt.answer(self.ring.read().layout().view(), all, now))
     }
 
     /// The replication factor of a bucket that a peer names.

@@ -6,6 +6,7 @@ use cartwheel::listing::{IndexWalk, ScanPage};
 use cartwheel::message::client::{RequestError, Scan, Scanned};
 use cartwheel::message::replica::{ReplicaScan, ReplicaScanned};
 use cartwheel::store::SliceId;
+use cartwheel::time::WallTime;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 
@@ -61,7 +62,10 @@ impl ListAdmin {
     }
 
     async fn scan_here(self, scan: ReplicaScan) -> Result<ReplicaScanned, RequestError> {
-        let (ring, now) = (self.ring.current(), self.cluster_clock.now());
+        let (ring, now) = (
+            self.ring.current(),
+            self.cluster_clock.verified().unwrap_or(WallTime::UNKNOWN),
+        );
         let n = self.n_of(&ring, scan.bucket)?;
         let owns = |partition| {
             ring.placement(SliceId { partition, n })
@@ -81,7 +85,7 @@ impl ListAdmin {
             .collect();
         let mut walk = IndexWalk::new(scan);
         while let Some(range) = walk.range() {
-            walk.read(&self.reader.read(range).await?, now, owns);
+            walk.read(&self.reader.read(range).await?, now, owns)?;
         }
         // Take the view after the reads: cleanup may have removed keys meanwhile.
         Ok(walk.finish(self.ring.read().layout().view(), lacking))

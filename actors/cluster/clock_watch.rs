@@ -13,6 +13,7 @@ use cartwheel::ring::Ring;
 use cartwheel::time::WallTime;
 use futures::future::join_all;
 
+use super::cluster_clock::ClusterClock;
 use crate::bridge::{Peers, Router};
 use crate::runtime::{Clock, Snapshot};
 
@@ -37,19 +38,23 @@ pub struct ClockWatch {
 
 impl ClockWatch {
     /// Adds the handler that replies with this node's time.
-    pub fn routes(router: &mut Router, clock: Arc<dyn Clock>) {
+    pub fn routes(router: &mut Router, clock: ClusterClock) {
         router.route(move |_: ClockQuery| {
-            let WallTime(wall_ms) = clock.wall();
-            async move { Ok(ClockReading { wall_ms }) }
+            let WallTime(wall_ms) = clock.clock.wall();
+            let verified_ms = clock.verified().map(|time| time.0);
+            async move {
+                Ok(ClockReading {
+                    wall_ms,
+                    verified_ms,
+                })
+            }
         });
     }
 
     /// Measures the offset of every peer once. Returns the time until the next round.
     pub async fn round(&mut self) -> Duration {
         let asked = self.peers.nodes().map(|peer| self.ask(peer));
-        for (peer, exchange) in join_all(asked).await.into_iter().flatten() {
-            self.offsets.observe(peer, exchange);
-        }
+        let readings = join_all(asked).await.into_iter().flatten().collect();
         let ring = self.ring.current();
         let members: Vec<_> = ring
             .layout()
@@ -58,9 +63,9 @@ impl ClockWatch {
             .map(|member| member.node)
             .collect();
         let (now, wall) = (self.clock.now(), self.clock.wall());
-        let is_verified = self
-            .offsets
-            .round_ended(self.peers.own(), &members, now, wall);
+        let is_verified =
+            self.offsets
+                .round_ended(self.peers.own(), &members, readings, (now, wall));
         self.log_changes();
         self.snapshot.replace(Some(self.offsets.clone()));
         if is_verified { ROUND } else { UNVERIFIED_ROUND }
@@ -82,11 +87,15 @@ impl ClockWatch {
     async fn ask(&self, peer: NodeId) -> Option<(NodeId, ClockExchange)> {
         let asked = self.clock.now();
         // A peer that is down is measured again in the next round.
-        let ClockReading { wall_ms } = self.peers.call(peer, ClockQuery).await.ok()?;
+        let ClockReading {
+            wall_ms,
+            verified_ms,
+        } = self.peers.call(peer, ClockQuery).await.ok()?;
         let exchange = ClockExchange {
             asked,
             answered: self.clock.now(),
             wall: WallTime(wall_ms),
+            verified: verified_ms.map(WallTime),
         };
         Some((peer, exchange))
     }

@@ -7,7 +7,7 @@ use cartwheel::time::WallTime;
 
 use crate::runtime::{Clock, Snapshot};
 
-/// A clock that agrees on all nodes to within half a round trip, as long as most wall clocks are right.
+/// A clock that agrees on all nodes to within half a round trip, once a majority of the wall clocks has agreed.
 #[derive(Clone)]
 pub struct ClusterClock {
     pub clock: Arc<dyn Clock>,
@@ -29,11 +29,16 @@ impl ClusterClock {
         }
     }
 
+    /// The time by which values expire; `None` if this node never had a verified time.
+    pub fn verified(&self) -> Option<WallTime> {
+        Option::as_ref(&self.offsets.read())?.verified_time(self.clock.now(), self.clock.wall())
+    }
+
     /// A time that has certainly passed; `None` unless a majority of the members confirms this node's clock.
     pub fn certain(&self) -> Option<WallTime> {
         let (now, wall, offsets) = (self.clock.now(), self.clock.wall(), self.offsets.read());
         let is_confirmed = |offsets: &&ClockOffsets| {
-            offsets.stamp_limit(now).is_none() && offsets.check(now, wall).is_ok()
+            offsets.stamp_limit(now, wall).is_none() && offsets.check(now, wall).is_ok()
         };
         let offsets = Option::as_ref(&offsets).filter(is_confirmed)?;
         Some(WallTime(

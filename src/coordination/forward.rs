@@ -81,6 +81,7 @@ impl Forwarding {
             // decide conditions while the first owner is up.
             Err(
                 error @ (RequestError::ClockOff { .. }
+                | RequestError::TimeUnverified
                 | RequestError::DiskFull { .. }
                 | RequestError::OwnersDown { .. }
                 | RequestError::NoOwnerReplied { .. }),
@@ -185,7 +186,10 @@ impl Forwarding {
             true => quorum.writes_to_fallbacks(),
             false => quorum.reads_from_fallbacks(),
         };
-        let owners_up = !matches!(self.refusal, None | Some(RequestError::OwnersDown { .. }));
+        let owners_up = !matches!(
+            self.refusal,
+            None | Some(RequestError::OwnersDown { .. } | RequestError::TimeUnverified)
+        );
         if !allowed || owners_up || self.credits_spent {
             return false;
         }

@@ -18,7 +18,7 @@ pub(super) struct Plan {
     pub(super) quorum: Quorum,
     /// Whether the quorum can't be met without silent peers.
     pub(super) needs_silent: bool,
-    /// The cluster time.
+    /// The verified cluster time, or [`WallTime::UNKNOWN`].
     pub(super) time: WallTime,
     pub(super) work: Work,
 }
@@ -118,8 +118,8 @@ impl<C> Coordinator<C> {
         // For a forwarded request, the local zone is that of the node that the client contacted.
         let node = request.forwarded_by.unwrap_or(self.node);
         target.zones = self.zones(&target, &quorum, node);
-        let time =
-            Option::as_ref(&self.clocks).map_or(wall, |clocks| clocks.cluster_time(now, wall));
+        let time = Option::as_ref(&self.clocks).and_then(|clocks| clocks.verified_time(now, wall));
+        let time = time.unwrap_or(WallTime::UNKNOWN);
         let mut work = self.work(request, &target, (wall, time))?;
         if request.deadline <= now {
             // The request has expired: the client may already have retried it and received a reply.

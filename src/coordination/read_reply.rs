@@ -17,6 +17,7 @@ pub(super) fn reply_of<C>(
     notfound_ok: bool,
     step: &mut Step<'_, C>,
 ) -> Result<Got, RequestError> {
+    record.check_time(step.common.time)?;
     if record.values_len() > ANSWER_VALUES_LEN_MAX {
         return Err(too_large(record, step));
     }

@@ -6,6 +6,7 @@ use crate::failpoints::{self, PlantedBug};
 use crate::key::PartitionId;
 use crate::layout::View;
 use crate::limits::{RANGE_BYTES_MAX, RANGE_ENTRIES_MAX};
+use crate::message::client::RequestError;
 use crate::message::replica::{ReplicaList, ReplicaListed};
 use crate::store::{Family, Range, RangeRead, SliceId, StoredKey, successor};
 use crate::time::WallTime;
@@ -70,6 +71,17 @@ impl Excerpt {
             listed.through = Bytes::new();
         }
         listed
+    }
+
+    /// Refuses to list keys that expire without a time.
+    pub fn check_time(&self, read: &RangeRead, now: WallTime) -> Result<(), RequestError> {
+        let unverified = read
+            .entries
+            .iter()
+            .filter(|(key, _)| now == WallTime::UNKNOWN && self.is_of_bucket(key));
+        unverified
+            .filter_map(|(_, record)| Record::decode(record).ok())
+            .try_for_each(|record| record.check_time(now))
     }
 
     fn is_of_bucket(&self, key: &Bytes) -> bool {

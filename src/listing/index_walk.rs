@@ -5,6 +5,7 @@ use bytes::Bytes;
 use crate::key::PartitionId;
 use crate::layout::View;
 use crate::limits::{LIST_LIMIT_MAX, RANGE_BYTES_MAX};
+use crate::message::client::RequestError;
 use crate::message::replica::{ReplicaScan, ReplicaScanned};
 use crate::store::{Family, Range, RangeRead, index};
 use crate::time::WallTime;
@@ -63,14 +64,22 @@ impl IndexWalk {
     }
 
     /// Adds the keys of a read that have a value at `now`, in partitions that this node owns.
-    pub fn read(&mut self, read: &RangeRead, now: WallTime, owns: impl Fn(PartitionId) -> bool) {
+    pub fn read(
+        &mut self,
+        read: &RangeRead,
+        now: WallTime,
+        owns: impl Fn(PartitionId) -> bool,
+    ) -> Result<(), RequestError> {
         self.reads += 1;
         for (key, partition, expiry) in read.entries.iter().filter_map(index::parse_key_entry) {
             if self.is_done || self.names.len() >= self.scan.limit as usize {
-                return;
+                return Ok(());
             }
             if !self.scan.contains(&key) {
                 continue;
+            }
+            if now == WallTime::UNKNOWN && expiry.0 < u64::MAX {
+                return Err(RequestError::TimeUnverified);
             }
             let is_listed = expiry > now && owns(partition);
             let name = if is_listed {
@@ -85,6 +94,7 @@ impl IndexWalk {
             }
         }
         self.is_done |= read.whole;
+        Ok(())
     }
 
     fn name_of(&self, key: Bytes) -> (Bytes, bool) {

@@ -11,4 +11,6 @@ pub struct ClockQuery;
 pub struct ClockReading {
     /// Milliseconds since 1970.
     pub wall_ms: u64,
+    /// The node's cluster time; `None` if the node never had a verified time.
+    pub verified_ms: Option<u64>,
 }

@@ -26,6 +26,7 @@ pub(super) fn check(
         // The local record has the racing writes, and the read has found the writes that this owner has missed.
         let mut record = local.clone();
         record.merge(&terms.found, rule);
+        record.check_time(terms.now)?;
         check_condition(condition, write, terms, &record)?;
     }
     Ok(match terms.update {

@@ -6,6 +6,7 @@ use super::ConflictRule;
 use super::encoding::FORMAT_WITH_EXPIRY;
 use super::record::{Extras, Record, Value, Version};
 use crate::failpoints::{self, PlantedBug};
+use crate::message::client::RequestError;
 use crate::time::WallTime;
 
 impl Version {
@@ -23,6 +24,14 @@ impl Record {
     /// The live versions that have not expired.
     pub fn visible(&self, now: WallTime) -> impl Iterator<Item = &Version> {
         self.live().filter(move |version| !version.has_expired(now))
+    }
+
+    /// Refuses to tell which versions are visible without a time.
+    pub fn check_time(&self, now: WallTime) -> Result<(), RequestError> {
+        if now == WallTime::UNKNOWN && self.live().any(|version| version.expiry().is_some()) {
+            return Err(RequestError::TimeUnverified);
+        }
+        Ok(())
     }
 
     /// The earliest expiry of a verified record. Only a record with an expiry is decoded.
@@ -53,6 +62,14 @@ impl Record {
         } else if has_expired && failpoints::is_planted(PlantedBug::ExpireConcurrentWrites) {
             self.versions.clear();
         } else {
+            // A late attempt of a retried write would bring the value back for another time to live.
+            for version in self
+                .versions
+                .iter()
+                .filter(|version| version.repeated && version.has_expired(now))
+            {
+                self.dedup_ids.pin(version.request, version.dot);
+            }
             self.versions.retain(|version| !version.has_expired(now));
         }
         has_expired

@@ -190,6 +190,9 @@ impl Version {
             // Both attempts have the same value, unless a client has reused a request id for another value. Even in
             // that case, every replica picks the same value here.
             self.value = other.value.clone();
+        }
+        // The time to live counts from the first attempt that has arrived, and not from one that was delayed.
+        if other.extras.expires_ms.wrapping_sub(1) < self.extras.expires_ms.wrapping_sub(1) {
             self.extras = other.extras;
         }
         self.dot = dots.pop().unwrap_or(self.dot);

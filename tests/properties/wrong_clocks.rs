@@ -24,22 +24,29 @@ fn at_ms(ms: u64) -> Moment {
 
 /// What a node knows after it has asked its peers, each with the error of its clock, the way of
 /// the question and that of the answer.
-fn asked(peers: &[(i64, u64, u64)]) -> ClockOffsets {
-    let mut offsets = ClockOffsets::new(Duration::from_millis(LIMIT_MS));
-    for (peer, (error, there, back)) in peers.iter().enumerate() {
+fn asked(own: i64, peers: &[(i64, u64, u64)]) -> ClockOffsets {
+    let readings = (1..).zip(peers).map(|(peer, (error, there, back))| {
         let exchange = ClockExchange {
             asked: at_ms(0),
             answered: at_ms(there + back),
             wall: WallTime((NOON_MS + there).saturating_add_signed(*error)),
+            verified: None,
         };
-        offsets.observe(NodeId(peer as u64), exchange);
-    }
+        (NodeId(peer), exchange)
+    });
+    let members: Vec<_> = (0..=peers.len() as u64).map(NodeId).collect();
+    let mut offsets = ClockOffsets::unverified(Duration::from_millis(LIMIT_MS));
+    let ended = (
+        at_ms(800),
+        WallTime((NOON_MS + 800).saturating_add_signed(own)),
+    );
+    offsets.round_ended(NodeId(0), &members, readings.collect(), ended);
     offsets
 }
 
 fn is_refused(own: i64, peers: &[(i64, u64, u64)], after_ms: u64) -> bool {
     let wall = WallTime((NOON_MS + after_ms).saturating_add_signed(own));
-    asked(peers).check(at_ms(after_ms), wall).is_err()
+    asked(own, peers).check(at_ms(after_ms), wall).is_err()
 }
 
 fn way() -> std::ops::Range<u64> {
@@ -73,7 +80,7 @@ proptest! {
 /// What becomes of a request at an owner, on a node whose clock is ten seconds ahead.
 fn answers(rule: ConflictRule, key_request: KeyRequest) -> Vec<Effect<()>> {
     let mut coordinator = coordinator(NodeId(1), &ring(3, rule));
-    let clocks = asked(&[(0, 5, 5), (0, 5, 5)]);
+    let clocks = asked(10_000, &[(0, 5, 5), (0, 5, 5)]);
     *coordinator.clocks_mut() = Arc::new(Some(clocks));
     let (wall, mut effects) = (WallTime(NOON_MS + 1_000 + 10_000), Vec::new());
     coordinator.start(request(key_request), at_ms(1_000), wall, &mut effects);

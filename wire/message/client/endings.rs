@@ -42,7 +42,9 @@ impl RequestError {
                     || matches!(kind, BucketChange::KIND | SliceWrite::KIND)
             }
             Self::KeyLength { .. } => names_a_key(kind),
-            Self::BadQuorum { .. } | Self::BadContext(_) => kind == Get::KIND || writes(kind),
+            Self::BadQuorum { .. } | Self::BadContext(_) | Self::TimeUnverified => {
+                kind == Get::KIND || writes(kind)
+            }
             Self::QuorumUnreachable { .. } => {
                 writes(kind) || kind == Get::KIND || changes_metadata(kind)
             }

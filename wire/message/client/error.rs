@@ -337,6 +337,11 @@ pub enum RequestError {
         "the bucket {name:?} is not ordered: create a bucket with `ordered` to list by prefix or range"
     )]
     NotOrdered { name: String },
+    /// The request depends on the time, and no majority of the members has agreed on the time since the node's start.
+    #[error(
+        "the key or the write has an expiry, and this node has no verified time: start a majority of the members, and correct their clocks"
+    )]
+    TimeUnverified,
     /// An error of a newer node, whose details this version can't decode.
     #[error("{message}")]
     Other { kind: ErrorKind, message: String },

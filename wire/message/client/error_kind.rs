@@ -31,6 +31,7 @@ impl RequestError {
             Self::TooManyConnections { .. }
             | Self::DiskFull { .. }
             | Self::ClockOff { .. }
+            | Self::TimeUnverified
             | Self::NotServing { .. }
             | Self::NotStored { .. }
             | Self::OwnersDown { .. }
