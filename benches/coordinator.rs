@@ -327,6 +327,7 @@ fn gets(round: u32) -> Vec<KeyRequest> {
             key: key(number),
             context: bytes::Bytes::new(),
             options: QuorumOptions::default(),
+            element: None,
         })
     };
     numbers(round).map(get).collect()

@@ -2,6 +2,7 @@
 
 use cartwheel::limits::N_MAX;
 use cartwheel::quorum::QuorumKind;
+use cartwheel_client::Remove;
 use cartwheel_client::{Context, Delete, DeleteBatch, Get, GetBatch, Increment, Put};
 use cartwheel_http::Ttl;
 use clap::Args;
@@ -156,6 +157,10 @@ impl WriteOptions {
 
 impl UpdateOptions {
     pub fn put(&self, request: Put) -> Put {
+        with_numbers!(request, self, numbers, w, pw, dw)
+    }
+
+    pub fn remove(&self, request: Remove) -> Remove {
         with_numbers!(request, self, numbers, w, pw, dw)
     }
 

@@ -241,6 +241,8 @@ pub enum PlantedBug {
     AcceptAnyCertificate = 111,
     /// The HTTP API serves a page of another origin.
     ServeAnyOrigin = 112,
+    /// A remove takes the adds that its coordinator has, and not only those that its client has observed.
+    ObserveAtEachAttempt = 130,
     /// The median of the clocks counts as verified if a majority has replied, although the clocks disagree.
     VerifyByTheMidpoint = 129,
     /// A delayed attempt of an operator's command is applied after its acknowledged retry.
@@ -251,7 +253,7 @@ pub enum PlantedBug {
 
 impl PlantedBug {
     /// Every bug with its name.
-    pub const ALL: [(&'static str, Self); 117] = [
+    pub const ALL: [(&'static str, Self); 118] = [
         ("acknowledge-before-write", Self::AcknowledgeBeforeWrite),
         ("skip-the-overlay", Self::SkipTheOverlay),
         ("reuse-an-origin", Self::ReuseAnOrigin),
@@ -378,6 +380,7 @@ impl PlantedBug {
         ("let-readers-write", Self::LetReadersWrite),
         ("accept-any-certificate", Self::AcceptAnyCertificate),
         ("serve-any-origin", Self::ServeAnyOrigin),
+        ("observe-at-each-attempt", Self::ObserveAtEachAttempt),
         ("verify-by-the-midpoint", Self::VerifyByTheMidpoint),
         ("forget-command-ids", Self::ForgetCommandIds),
         ("cancel-outside-paxos", Self::CancelOutsidePaxos),

@@ -67,6 +67,7 @@ impl Data {
             key,
             context,
             options,
+            element: None,
         })
         .await
     }

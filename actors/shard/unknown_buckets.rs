@@ -135,6 +135,7 @@ mod tests {
             key: Bytes::from(vec![0; len]),
             context: Bytes::new(),
             options: QuorumOptions::default(),
+            element: None,
         };
         let request = ClientRequest {
             client: ReplyTo::local(NodeId(1), sender, credit),

@@ -52,11 +52,12 @@ impl Set {
             let bucket = target.connect().await?.bucket(&elements.bucket);
             let set = bucket.set(tokens::word(elements.key.clone()));
             for (done, element) in elements.words.iter().cloned().map(tokens::word).enumerate() {
-                let request = match &self.action {
-                    Action::Add { expiry, .. } => expiry.put(set.add(element)),
-                    Action::Remove(_) => set.remove(element),
+                let sent = match &self.action {
+                    Action::Add { expiry, .. } => {
+                        elements.options.put(expiry.put(set.add(element))).await
+                    }
+                    Action::Remove(_) => elements.options.remove(set.remove(element)).await,
                 };
-                let sent = elements.options.put(request).send().await;
                 sent.map_err(|error| match done {
                     0 => Failure::Write(error),
                     _ => Failure::Element { done, error },

@@ -48,6 +48,7 @@ impl Get {
             key: self.key,
             context: self.context.to_bytes(),
             options: self.options,
+            element: None,
         };
         let time = self.target.time(self.timeout);
         let exchange = self.target.exchange();

@@ -112,7 +112,7 @@ pub use list::{List, Page};
 pub use object::{Conflict, Context, Object, Value, Written};
 pub use put::Put;
 pub use scan::{Scan, ScanPage};
-pub use set::Set;
+pub use set::{Remove, Set};
 
 pub use bytes::Bytes;
 pub use cartwheel_wire::bucket::{Bucket as BucketPolicy, BucketDurability, ValueType};

@@ -72,6 +72,7 @@ async fn get(call: &Call<'_>, explain: bool) -> Result<(Got, bool), Problem> {
         key: query.key(call)?,
         context: context_of(call)?,
         options,
+        element: None,
     };
     fetch(call, get, query.timeout_ms).await
 }

@@ -177,6 +177,7 @@ async fn with_values(
             key: key.clone(),
             context: Bytes::new(),
             options: QuorumOptions::default(),
+            element: None,
         });
         let replies = try_join_all(gets.map(|get| fetch(call, get, 0))).await?;
         for (key, (got, has_more)) in keys.iter().zip(replies) {

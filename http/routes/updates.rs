@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use cartwheel::coordination::KeyRequest;
 use cartwheel::message::Message;
+use cartwheel::message::client::{Delete, Get};
 use cartwheel::message::client::{Put, Update};
 use cartwheel_wire::version::{RequestId, write_id};
 use hyper::Method;
@@ -12,9 +13,11 @@ use serde::Deserialize;
 
 use super::conditions::{IF_MATCH, IF_NONE_MATCH};
 use super::keys::KEY_PATH;
+use super::keys::fetch;
 use super::options::KeyQuery;
 use super::timeout::Timeout;
 use super::values::JsonKey;
+use super::writes::acknowledged;
 use super::writes::{IDEMPOTENCY_KEY, check_headers, given_id, issue, write};
 use crate::body::Response;
 use crate::call::Call;
@@ -31,16 +34,6 @@ enum Operation {
     Remove(JsonKey),
     /// Adds a number to a counter. After an error of the kind `OutcomeUnknown`, a retry may count twice.
     Increment(i64),
-}
-
-impl Operation {
-    fn update_and_value(self) -> Result<(Update, Bytes), Problem> {
-        Ok(match self {
-            Self::Add(element) => (Update::Add, element.into_bytes()?),
-            Self::Remove(element) => (Update::Remove, element.into_bytes()?),
-            Self::Increment(delta) => (Update::Increment(delta), Bytes::new()),
-        })
-    }
 }
 
 pub fn routes() -> Vec<Route> {
@@ -67,13 +60,18 @@ async fn post(mut call: Call<'_>) -> Result<Response, Problem> {
     let query: KeyQuery = call.query()?;
     let hint = "the body is exactly one operation: add, remove or increment";
     let operation = call.json::<Operation>().await;
-    let (update, value) = operation
-        .map_err(|problem| problem.with_hint(hint))?
-        .update_and_value()?;
+    let operation = operation.map_err(|problem| problem.with_hint(hint))?;
     let mut timeout = Timeout::new(query.timeout_ms, call.gateway.default_timeout());
     // The stamp must not be older than a bucket that the node has just learned of.
     let bucket = timeout.spend(|ms| call.gateway.bucket(&call.bucket, ms));
     bucket.await?;
+    let (update, value) = match operation {
+        Operation::Add(element) => (Update::Add, element.into_bytes()?),
+        Operation::Increment(delta) => (Update::Increment(delta), Bytes::new()),
+        Operation::Remove(element) => {
+            return remove(&call, &query, element.into_bytes()?, timeout).await;
+        }
+    };
     let (given, is_increment) = (given_id(&call)?, matches!(update, Update::Increment(_)));
     if is_increment && given.is_some() {
         return Err(Problem::bad_request(
@@ -98,6 +96,39 @@ async fn post(mut call: Call<'_>) -> Result<Response, Problem> {
         Err(problem) if is_increment && problem.is_in_doubt() => Ok(without_retry(problem)),
         outcome => outcome,
     }
+}
+
+/// Reads the element's adds, and deletes them unless the client has left meanwhile: it may have added the element again.
+async fn remove(
+    call: &Call<'_>,
+    query: &KeyQuery,
+    element: Bytes,
+    mut timeout: Timeout,
+) -> Result<Response, Problem> {
+    let (bucket, key) = (call.bucket.clone(), query.key(call)?);
+    let request = given_id(call)?.map(|given| write_id::of_remove(given, &bucket, &key, &element));
+    let get = Get {
+        bucket: bucket.clone(),
+        key: key.clone(),
+        context: Bytes::new(),
+        options: query.options().for_read(),
+        element: Some(element),
+    };
+    let issued = Some(issue(call)?);
+    let (got, _) = timeout.spend(|ms| fetch(call, get, ms)).await?;
+    if got.values.is_empty() && request.is_none() {
+        return Ok(acknowledged(&got.context));
+    }
+    let delete = Delete {
+        bucket,
+        key,
+        context: got.context,
+        request: request.unwrap_or_else(|| RequestId(rand::random())),
+        options: query.options().for_write(),
+        issued,
+        condition: None,
+    };
+    write(call, KeyRequest::Delete(delete), request.is_some(), timeout).await
 }
 
 /// Some HTTP clients resend any request whose response has `Retry-After`.

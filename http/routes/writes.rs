@@ -198,9 +198,13 @@ pub async fn write(
         _ => reply.into_put().map(|done| done.context),
     };
     let context = context.map_err(|error| Problem::bad_request(error.to_string()).in_doubt())?;
+    Ok(acknowledged(&context))
+}
+
+pub fn acknowledged(context: &[u8]) -> Response {
     let mut response = Response::default();
     *response.status_mut() = StatusCode::NO_CONTENT;
-    Ok(with_context(response, &context))
+    with_context(response, context)
 }
 
 /// Sends one round of a write, unless the client has left: the client may have written a later value since.

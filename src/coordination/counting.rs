@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::effect::Effect;
 use super::machine::Coordinator;
 use crate::counters::{OutcomeCounters, RequestCounters};
-use crate::message::client::{ClientReply, Delete, Get, Put};
+use crate::message::client::{Delete, Get, Put};
 use crate::message::{Kind, Message};
 
 impl<C> Coordinator<C> {
@@ -26,10 +26,6 @@ impl<C> Coordinator<C> {
                     }
                     if let (Err(error), Get::KIND | Put::KIND | Delete::KIND) = (outcome, kind) {
                         counters.refusals.count(error.kind());
-                    }
-                    // A forwarded read is counted by the node that coordinated the read.
-                    if let Ok(ClientReply::Got(got)) = outcome {
-                        counters.siblings.count(got.values.len());
                     }
                 }
                 Effect::HandedOff(_, Ok(_)) => counters.handed_off += 1,

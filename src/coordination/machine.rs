@@ -12,6 +12,7 @@ use super::peers::{PeerCredits, Peers};
 use super::plan::{Plan, Work, options};
 use super::read::Read;
 use super::read_first::NextWrite;
+use super::read_reply::Wanted;
 use super::request::ClientRequest;
 use super::slab::Slab;
 use super::step::{Common, Step};
@@ -381,11 +382,11 @@ impl<C> Coordinator<C> {
         };
         let (key_request, repeated) = (request.key_request, request.repeated);
         self.insert(common, now, effects, |step| match work {
-            Work::Read(seen) => {
-                let notfound_ok =
-                    matches!(&key_request, KeyRequest::Get(get) if get.options.notfound_ok);
-                State::Read(Box::new(Read::start(seen.history, notfound_ok, step)))
-            }
+            Work::Read(seen) => State::Read(Box::new(Read::start(
+                seen.history,
+                Wanted::of(key_request),
+                step,
+            ))),
             Work::Write(write) => State::Write(Write::start(write, repeated, step)),
             Work::ReadFirst(put) => State::Read(Box::new(Read::start_for(put, step))),
             Work::Forward => State::Forward(Forwarding::start(&key_request, repeated, step)),

@@ -3,9 +3,10 @@
 use super::machine::Coordinator;
 use super::request::{ClientRequest, KeyRequest};
 use super::terms::terms_of;
+use crate::bucket::ValueType;
 use crate::failpoints::{self, PlantedBug};
 use crate::limits::{ATTRIBUTES_LEN_MAX, OPERATION_BYTES_MAX, OPERATIONS_MAX};
-use crate::message::client::{Delete, Get, Put, QuorumOptions, RequestError, Update};
+use crate::message::client::{Delete, Get, Put, QuorumOptions, RequestError};
 use crate::node::NodeId;
 use crate::quorum::{Places, Quorum, QuorumKind, Zones};
 use crate::replica::ClientWrite;
@@ -26,7 +27,7 @@ pub(super) struct Plan {
 pub(super) enum Work {
     Read(Context),
     Write(Box<ClientWrite>),
-    /// A conditional write, a remove from a set, or a put without a context in a bucket that refuses conflicts.
+    /// A conditional write, or a put without a context in a bucket that refuses conflicts.
     ReadFirst(Box<ClientWrite>),
     Forward,
 }
@@ -139,7 +140,7 @@ impl<C> Coordinator<C> {
         {
             let needs_silent = self.check_quorum(&target, &work, &quorum)?;
             if let Work::Write(write) | Work::ReadFirst(write) = &mut work {
-                if write.adds_a_value() {
+                if write.value.is_some() {
                     self.check_disks(&target, &quorum)?;
                 }
                 if target.bucket.conflict == ConflictRule::Lww {
@@ -201,6 +202,16 @@ impl<C> Coordinator<C> {
         (wall, time): (WallTime, WallTime),
     ) -> Result<Work, RequestError> {
         let mut write = match &request.key_request {
+            KeyRequest::Get(Get {
+                element: Some(_), ..
+            }) if target.bucket.value_type != ValueType::Set => {
+                let (value_type, operation) =
+                    (target.bucket.value_type, "on one element".to_owned());
+                return Err(RequestError::WrongType {
+                    value_type,
+                    operation,
+                });
+            }
             KeyRequest::Get(Get { context, .. }) => {
                 return Ok(Work::Read(self.open(context, target)?));
             }
@@ -210,7 +221,7 @@ impl<C> Coordinator<C> {
         // In last-writer-wins buckets timestamps decide conflicts, so a retry need not be marked as repeated.
         write.repeated = request.repeated && target.bucket.conflict != ConflictRule::Lww;
         write.terms = terms_of(request, &target.bucket, time)?;
-        if write.condition().is_some() || write.update() == Some(Update::Remove) {
+        if write.condition().is_some() {
             return Ok(Work::ReadFirst(Box::new(write)));
         }
         let refuses = target.bucket.conflict == ConflictRule::Refuse;
@@ -258,7 +269,9 @@ impl<C> Coordinator<C> {
         wall: WallTime,
     ) -> Result<ClientWrite, RequestError> {
         let context = self.open(&delete.context, target)?;
-        if context.is_empty() && target.bucket.conflict != ConflictRule::Lww {
+        // A remove may have observed no add, and still record its request id.
+        let is_remove = target.bucket.value_type == ValueType::Set && !delete.context.is_empty();
+        if context.is_empty() && !is_remove && target.bucket.conflict != ConflictRule::Lww {
             return Err(RequestError::ContextRequired);
         }
         Ok(ClientWrite {

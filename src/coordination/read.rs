@@ -3,7 +3,7 @@
 
 use super::read_merge::{ReadMerge, Verdict};
 use super::read_repair::ReadRepair;
-use super::read_reply::reply_of;
+use super::read_reply::{Wanted, reply_of};
 use super::step::Step;
 use super::stopwatch::Stopwatch;
 use crate::config::ReadFanout;
@@ -23,7 +23,7 @@ pub(super) struct Read {
     /// The history in the client's context, which the result of the read must cover.
     seen: History,
     proof: Proof,
-    notfound_ok: bool,
+    wanted: Wanted,
     /// The number of the context's dots that the replies lacked at the last `Proof`.
     unproven: usize,
     merge: ReadMerge,
@@ -50,11 +50,11 @@ enum Proof {
 }
 
 impl Read {
-    pub(super) fn start<C>(seen: History, notfound_ok: bool, step: &mut Step<'_, C>) -> Self {
+    pub(super) fn start<C>(seen: History, wanted: Wanted, step: &mut Step<'_, C>) -> Self {
         let mut read = Self {
             tracker: step.common.replica_set.track_read(&step.common.quorum),
             seen,
-            notfound_ok,
+            wanted,
             proof: Proof::Idle,
             unproven: usize::MAX,
             merge: ReadMerge::default(),
@@ -84,7 +84,7 @@ impl Read {
     pub(super) fn start_for<C>(put: Box<ClientWrite>, step: &mut Step<'_, C>) -> Self {
         Self {
             next_write: Some(put),
-            ..Self::start(History::new(), true, step)
+            ..Self::start(History::new(), Wanted::default(), step)
         }
     }
 
@@ -439,7 +439,7 @@ impl Read {
         }
         let mut owners = step.common.replica_set.owners().iter();
         let from_fallbacks = !owners.any(|owner| self.merge.has_replied(owner));
-        let reply = reply_of(record, from_fallbacks, self.notfound_ok, step);
+        let reply = reply_of(record, from_fallbacks, &self.wanted, step);
         step.reply(reply.map(ClientReply::Got));
     }
 }

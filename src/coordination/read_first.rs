@@ -1,4 +1,4 @@
-//! Writes that read their key first: conditional writes, removes from a set, and blind puts in a bucket with
+//! Writes that read their key first: conditional writes, increments, and blind puts in a bucket with
 //! `conflict = "refuse"`. For a blind put:
 //!
 //! ```text

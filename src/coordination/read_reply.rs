@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use super::request::KeyRequest;
 use super::step::Step;
 use crate::bucket::ValueType;
 use crate::crdt::{counter, set};
@@ -9,41 +10,71 @@ use crate::limits::ANSWER_VALUES_LEN_MAX;
 use crate::message::client::{Got, RequestError, Sibling};
 use crate::replica::{Excerpt, siblings_of};
 use crate::time::WallTime;
+use crate::version::Context;
 use crate::version::Record;
+
+/// The options of a get that shape its reply.
+#[derive(Debug, Default)]
+pub(super) struct Wanted {
+    notfound_ok: bool,
+    element: Option<Bytes>,
+}
+
+impl Wanted {
+    pub(super) fn of(request: KeyRequest) -> Self {
+        match request {
+            KeyRequest::Get(get) => Self {
+                notfound_ok: get.options.notfound_ok,
+                element: get.element,
+            },
+            KeyRequest::Put(_) | KeyRequest::Delete(_) => Self::default(),
+        }
+    }
+}
 
 pub(super) fn reply_of<C>(
     record: &Record,
     from_fallbacks: bool,
-    notfound_ok: bool,
+    wanted: &Wanted,
     step: &mut Step<'_, C>,
 ) -> Result<Got, RequestError> {
-    record.check_time(step.common.time)?;
-    if record.values_len() > ANSWER_VALUES_LEN_MAX {
+    let (value_type, now) = (step.common.target.bucket.value_type, step.common.time);
+    record.check_time(now)?;
+    if record.values_len() > ANSWER_VALUES_LEN_MAX && wanted.element.is_none() {
         return Err(too_large(record, step));
     }
-    // A fallback has only the writes made since the owners went down, so a key missing there may still exist.
-    let is_unknown = record.history().is_empty();
-    if is_unknown && from_fallbacks && !notfound_ok {
+    // A fallback has only the writes made since the owners went down, so a key or an add missing there may still exist.
+    let may_exist = record.history().is_empty() || wanted.element.is_some();
+    if may_exist && from_fallbacks && !wanted.notfound_ok {
         let owners = step.common.replica_set.readers().len();
         return Err(RequestError::NoOwnerReplied { owners });
     }
-    let context = if is_unknown {
-        Bytes::new()
-    } else if step.common.may_miss_a_retry() {
-        step.seal(&record.context_with_ids())
-    } else {
-        step.seal(&record.context())
+    let mut values = values_of(record, value_type, now);
+    let context = match &wanted.element {
+        Some(element) => {
+            values.retain(|sibling| sibling.value == element);
+            step.seal(&set::observed(element, record))
+        }
+        None if record.history().is_empty() => Bytes::new(),
+        None => step.seal(&context_of(record, step)),
     };
+    if value_type == ValueType::Bytes {
+        step.counters.siblings.count(values.len());
+    }
     Ok(Got {
-        values: values_of(
-            record,
-            step.common.target.bucket.value_type,
-            step.common.time,
-        ),
+        values,
         context,
         explain: step.common.explain.take(),
         from_fallbacks,
     })
+}
+
+fn context_of<C>(record: &Record, step: &Step<'_, C>) -> Context {
+    if step.common.may_miss_a_retry() {
+        record.context_with_ids()
+    } else {
+        record.context()
+    }
 }
 
 fn values_of(record: &Record, value_type: ValueType, now: WallTime) -> Vec<Sibling> {

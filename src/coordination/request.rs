@@ -113,7 +113,7 @@ impl KeyRequest {
     /// The bytes of memory that the request holds while in flight.
     pub fn len(&self) -> usize {
         let context_and_value = match self {
-            Self::Get(get) => get.context.len(),
+            Self::Get(get) => get.context.len() + get.element.as_ref().map_or(0, Bytes::len),
             Self::Put(put) => put.context.len() + put.value.len(),
             Self::Delete(delete) => delete.context.len(),
         };

@@ -26,12 +26,12 @@ pub(super) fn terms_of<C>(
     let operation = match (bucket.value_type, update, condition) {
         (ValueType::Bytes, None, Some(Condition::Absent)) if !is_put => Some("delete if absent"),
         (ValueType::Bytes, None, _)
-        | (ValueType::Set, Some(Update::Add | Update::Remove), None)
+        | (ValueType::Set, Some(Update::Add), None)
         | (ValueType::Counter, Some(Update::Increment(_)), None) => None,
         (_, None, None) => is_put.then_some("put"),
         (_, _, Some(_)) => Some("with a condition"),
         (_, Some(Update::Add), _) => Some("add"),
-        (_, Some(Update::Remove), _) => Some("remove"),
+
         (_, Some(Update::Increment(_)), _) => Some("increment"),
     };
     if let Some(operation) = operation {
@@ -51,13 +51,14 @@ pub(super) fn terms_of<C>(
     } else {
         now.0.saturating_add(ttl_ms)
     };
-    let is_plain = expires_ms == 0 && condition.is_none() && update.is_none();
+    let is_plain = expires_ms == 0 && condition.is_none() && bucket.value_type == ValueType::Bytes;
     Ok((!is_plain).then(|| {
         Box::new(Terms {
             now,
             expires_ms,
             condition,
             update,
+            value_type: bucket.value_type,
             ..Terms::default()
         })
     }))

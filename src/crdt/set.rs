@@ -1,5 +1,6 @@
 //! An observed-remove set without tombstones (Bieniusa et al., "An Optimized Conflict-free Replicated Set", 2012,
-//! section 4). Each add is a version with its own dot, and a remove replaces the versions that it has observed.
+//! section 4). Each add is a version with its own dot, and a remove is a delete of the versions that its client has
+//! observed: a coordinator that observed by itself would take a later add with a late attempt.
 
 use std::collections::BTreeSet;
 
@@ -17,16 +18,15 @@ pub fn elements(record: &Record, now: WallTime) -> BTreeSet<&Bytes> {
         .collect()
 }
 
-/// The context that covers the chosen adds of one element in these records, and no other write.
-pub fn adds_of(
-    element: &Bytes,
-    records: &[&Record],
-    is_chosen: impl Fn(&Version) -> bool,
-) -> Context {
-    let mut context = Context::default();
-    for version in records
-        .iter()
-        .flat_map(|record| record.live())
+/// The context that covers the chosen adds of one element, and no other write.
+pub fn adds_of(element: &Bytes, record: &Record, is_chosen: impl Fn(&Version) -> bool) -> Context {
+    // The ids of earlier removes let a caller's retry be recognized by an owner that has missed its first attempt.
+    let mut context = Context {
+        dedup_ids: record.dedup_ids().clone(),
+        ..Context::default()
+    };
+    for version in record
+        .live()
         .filter(|version| version.bytes() == Some(element) && is_chosen(version))
     {
         version.dots().for_each(|dot| context.history.insert(dot));
@@ -39,14 +39,16 @@ pub fn adds_of(
     context
 }
 
-/// The context of a remove.
-pub fn observed(element: &Bytes, records: [&Record; 2]) -> Context {
-    let mut context = adds_of(element, &records, |_| true);
+/// The context of a read of one element.
+pub fn observed(element: &Bytes, record: &Record) -> Context {
+    let mut context = adds_of(element, record, |_| true);
     if failpoints::is_planted(PlantedBug::RemoveUnobservedAdds) {
-        let origins = records
-            .into_iter()
-            .flat_map(|record| record.history().covered());
-        origins.for_each(|(origin, counter)| context.history.cover(origin, counter + 100));
+        record
+            .history()
+            .covered()
+            .for_each(|(origin, counter)| context.history.cover(origin, counter + 100));
     }
+    context.observed =
+        failpoints::is_planted(PlantedBug::ObserveAtEachAttempt).then(|| element.clone());
     context
 }

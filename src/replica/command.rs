@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use super::reply::{RecordReply, ReplicaError};
 use super::summary::Summary;
+use crate::bucket::ValueType;
 use crate::gc::SliceClock;
 use crate::merkle::{LeafSum, Sum};
 use crate::message::client::{Condition, RequestError, Update};
@@ -209,7 +210,8 @@ pub struct Terms {
     pub expires_ms: u64,
     pub condition: Option<Condition>,
     pub update: Option<Update>,
-    /// The result of the read that precedes a conditional write or a remove.
+    pub value_type: ValueType,
+    /// The result of the read that precedes a conditional write or an increment.
     pub found: Record,
 }
 
@@ -222,9 +224,13 @@ impl ClientWrite {
         self.terms.as_ref()?.update
     }
 
-    /// Whether the write needs disk space, as opposed to a delete or a remove.
-    pub fn adds_a_value(&self) -> bool {
-        self.value.is_some() && self.update() != Some(Update::Remove)
+    /// Whether the write is a delete in a bucket of this type.
+    pub fn deletes_from(&self, value_type: ValueType) -> bool {
+        self.value.is_none()
+            && self
+                .terms
+                .as_ref()
+                .is_some_and(|terms| terms.value_type == value_type)
     }
 
     /// Whether the write deletes only the values that its context covers.

@@ -35,6 +35,7 @@ impl Excerpt {
                 history,
                 stamp: record.stamp(),
                 dedup_ids: record.dedup_ids_for(shown),
+                observed: None,
             },
         }
     }

@@ -15,7 +15,7 @@ pub(super) fn refuses(
 ) -> Option<DiskUsage> {
     let full = DiskUsage::reaches(disk, DiskPressure::Full)?;
     let incoming = match action {
-        Action::Write(write) => return write.adds_a_value().then_some(full),
+        Action::Write(write) => return write.value.is_some().then_some(full),
         Action::Merge(record) => record,
         Action::Exchange(exchanged) => &exchanged.record,
         _ => return None,

@@ -19,6 +19,7 @@ use super::reply::{RecordReply, ReplicaError};
 use super::stamping::{is_restamped, outranking};
 use super::write::{self, Earlier, Written};
 use super::{full_disk, terms};
+use crate::bucket::ValueType;
 use crate::counters::ReplicaCounters;
 use crate::entropy::Entropy;
 use crate::failpoints::{self, PlantedBug};
@@ -436,7 +437,9 @@ impl Policy {
             }
             Some((dot, stamp)) => Some(Earlier::Known(dot, stamp)),
             None => {
-                let replaced = existing.dedup_ids().contains(request);
+                let is_known_remove =
+                    write.deletes_from(ValueType::Set) && write.context.dedup_ids.contains(request);
+                let replaced = existing.dedup_ids().contains(request) || is_known_remove;
                 replaced.then_some(Earlier::Replaced)
             }
         }

@@ -9,6 +9,7 @@ use super::mint::Mint;
 use super::write::Written;
 use crate::crdt::counter::{self, Increment};
 use crate::crdt::set;
+use crate::failpoints::{self, PlantedBug};
 use crate::limits::RECORD_LEN_MAX;
 use crate::message::client::{Condition, RequestError, Update};
 use crate::version::{ConflictRule, Context, Record, Stamp, Version};
@@ -87,48 +88,54 @@ pub(super) fn increment(
     })
 }
 
-/// An add or a remove as the put or delete of the element's versions.
+/// An add as the put that replaces the element's earlier versions.
 pub(super) fn resolved<'a>(
     write: &'a ClientWrite,
     local: &Record,
     ours: &Processed<'_>,
 ) -> Result<Cow<'a, ClientWrite>, RequestError> {
-    let (Some(terms), Some((element, _))) = (&write.terms, &write.value) else {
+    if let Some(element) = write
+        .context
+        .observed
+        .as_ref()
+        .filter(|_| failpoints::is_planted(PlantedBug::ObserveAtEachAttempt))
+    {
+        let mut write = write.clone();
+        write
+            .context
+            .history
+            .join(&set::adds_of(element, local, |_| true).history);
+        return Ok(Cow::Owned(write));
+    }
+    let terms = write
+        .terms
+        .as_ref()
+        .filter(|terms| terms.update == Some(Update::Add));
+    let (Some(terms), Some((element, _))) = (terms, &write.value) else {
         return Ok(Cow::Borrowed(write));
     };
-    Ok(match terms.update {
-        Some(Update::Remove) => Cow::Owned(ClientWrite {
-            context: set::observed(element, [local, &terms.found]),
-            value: None,
-            ..write.clone()
-        }),
-        Some(Update::Add) => {
-            let mut elements = set::elements(local, terms.now);
-            let is_new = elements.insert(element);
-            let (count, bytes) = (
-                elements.len() as u64,
-                (local.values_len() + element.len()) as u64,
-            );
-            let (elements_max, bytes_max) = (u64::from(write.siblings_max), RECORD_LEN_MAX as u64);
-            if is_new && count > elements_max || bytes > bytes_max {
-                return Err(RequestError::SetFull {
-                    elements: count,
-                    elements_max,
-                    bytes,
-                    bytes_max,
-                });
-            }
-            // Two adds whose retries replaced each other would both be gone.
-            let is_replaced = |version: &Version| {
-                !write.repeated && !version.repeated || ours.has_ended(version.dot)
-            };
-            // Concurrent adds of one element are several versions, which must not count against the limit.
-            Cow::Owned(ClientWrite {
-                context: set::adds_of(element, &[local], is_replaced),
-                siblings_max: u32::MAX,
-                ..write.clone()
-            })
-        }
-        Some(Update::Increment(_)) | None => Cow::Borrowed(write),
-    })
+    let mut elements = set::elements(local, terms.now);
+    let is_new = elements.insert(element);
+    let (count, bytes) = (
+        elements.len() as u64,
+        (local.values_len() + element.len()) as u64,
+    );
+    let (elements_max, bytes_max) = (u64::from(write.siblings_max), RECORD_LEN_MAX as u64);
+    if is_new && count > elements_max || bytes > bytes_max {
+        return Err(RequestError::SetFull {
+            elements: count,
+            elements_max,
+            bytes,
+            bytes_max,
+        });
+    }
+    // Two adds whose retries replaced each other would both be gone.
+    let is_replaced =
+        |version: &Version| !write.repeated && !version.repeated || ours.has_ended(version.dot);
+    // Concurrent adds of one element are several versions, which must not count against the limit.
+    Ok(Cow::Owned(ClientWrite {
+        context: set::adds_of(element, local, is_replaced),
+        siblings_max: u32::MAX,
+        ..write.clone()
+    }))
 }

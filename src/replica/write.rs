@@ -3,6 +3,7 @@
 use super::command::ClientWrite;
 use super::excerpt::{Excerpt, obsolete_of};
 use super::stamping::stamp_of;
+use crate::bucket::ValueType;
 use crate::failpoints::{self, PlantedBug};
 use crate::limits::{ANSWER_VALUES_LEN_MAX, RECORD_LEN_MAX};
 use crate::message::client::RequestError;
@@ -197,7 +198,13 @@ fn add_version(
         },
         // Only a last-writer-wins delete needs a tombstone version; other buckets record a delete in the history alone.
         None if rule == ConflictRule::Lww => Value::Tombstone,
-        None => return record.see(dot),
+        None => {
+            // The caller's next attempt of a remove comes with a newer context.
+            if write.repeated && write.deletes_from(ValueType::Set) {
+                record.pin_dedup_id(write.request, dot);
+            }
+            return record.see(dot);
+        }
     };
     let request = if failpoints::is_planted(PlantedBug::ForgetTheRequestId) {
         RequestId::new(u128::from(dot.origin.0) << 64 | u128::from(dot.counter))
@@ -251,6 +258,7 @@ fn answered_context(
         history,
         stamp,
         dedup_ids,
+        observed: None,
     }
 }
 

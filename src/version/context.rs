@@ -1,7 +1,7 @@
 //! Context: the writes that a client has seen of one key, signed for that key (rule 2).
 //!
 //! ```text
-//!   format u8 = 1 | SipHash-2-4 128-bit signature | MessagePack [ counters, dots, stamp, dedup ids ]
+//!   format u8 = 1 | SipHash-2-4 128-bit signature | MessagePack [ counters, dots, stamp, dedup ids, observed? ]
 //! ```
 //!
 //! The signature is keyed with the cluster's secret and covers bucket id, key and entries.
@@ -36,6 +36,8 @@ pub struct Context {
     /// The set holds the dedup ids that the client has read, and the ids of the retried writes that the context covers.
     /// After a read of a buffered bucket or of too few owners, the set also holds the ids of all other values read.
     pub dedup_ids: DedupIds,
+    /// What dots can't tell of a data type: how far the client has seen each run of a counter.
+    pub observed: Option<Bytes>,
 }
 
 /// The cluster's secret, with which contexts are signed. `Debug` does not print the secret.
@@ -71,10 +73,13 @@ impl Context {
         let mut header = Vec::with_capacity(self.encoded_len_max());
         header.resize(BODY_AT, FORMAT);
         let mut fields = FieldWriter::after(header);
-        fields.tuple(FIELDS);
+        fields.tuple(FIELDS + u32::from(self.observed.is_some()));
         fields.history(&self.history, |_| true);
         fields.number(self.stamp.0);
         fields.bytes(&self.dedup_ids.to_bytes());
+        self.observed
+            .iter()
+            .for_each(|observed| fields.bytes(observed));
         let mut bytes = fields.into_vec();
         let seal = secret.seal(bucket, key, &bytes[BODY_AT..]);
         bytes[1..BODY_AT].copy_from_slice(&seal);
@@ -111,15 +116,21 @@ impl Context {
 
     /// Returns `None` if the dedup ids are invalid.
     fn read_fields(mut fields: FieldReader<'_>) -> Result<Option<Self>, Malformed> {
-        fields.tuple(FIELDS)?;
+        let has_observed = fields.clone().list()? > FIELDS;
+        fields.tuple(FIELDS + u32::from(has_observed))?;
         let history = fields.history()?;
         let stamp = Stamp(fields.number()?);
         let dedup_ids = DedupIds::from_bytes(fields.bytes()?);
+        let observed = has_observed
+            .then(|| fields.bytes())
+            .transpose()?
+            .map(Bytes::copy_from_slice);
         fields.end()?;
         Ok(dedup_ids.map(|dedup_ids| Self {
             history,
             stamp,
             dedup_ids,
+            observed,
         }))
     }
 

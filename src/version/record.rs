@@ -147,6 +147,7 @@ impl Record {
             history: self.history.clone(),
             stamp: Stamp(self.stamp().0 + u64::from(late)),
             dedup_ids: self.dedup_ids_for(&self.versions),
+            observed: None,
         }
     }
 
@@ -210,6 +211,11 @@ impl Record {
     /// Removes the dedup ids of ended writes.
     pub fn remove_dedup_ids(&mut self, ended: &EndedWrites) {
         self.dedup_ids.remove(ended);
+    }
+
+    /// Remembers a write that has left no version, so that its retries change nothing.
+    pub fn pin_dedup_id(&mut self, request: RequestId, dot: Dot) {
+        self.dedup_ids.pin(request, dot);
     }
 
     /// Lets later writes evict the dedup ids of retried writes whose attempts have ended.

@@ -142,6 +142,7 @@ pub fn get(key: &'static [u8]) -> Get {
         key: Bytes::from_static(key),
         context: Bytes::new(),
         options: QuorumOptions::default(),
+        element: None,
     }
 }
 

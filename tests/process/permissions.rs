@@ -75,6 +75,7 @@ fn body_of(name: &str) -> Bytes {
         key: key(),
         context: context(),
         options,
+        element: None,
     };
     let put = Put {
         bucket: bucket(),

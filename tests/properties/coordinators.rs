@@ -104,6 +104,7 @@ pub fn get() -> KeyRequest {
         key: KEY,
         context: Bytes::new(),
         options: QuorumOptions::default(),
+        element: None,
     })
 }
 

@@ -74,6 +74,7 @@ fn start(coordinator: &mut Coordinator<()>) -> OperationId {
         key: "cart".into(),
         context: Bytes::new(),
         options: QuorumOptions::default(),
+        element: None,
     };
     let request = ClientRequest {
         client: (),

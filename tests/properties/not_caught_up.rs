@@ -25,6 +25,7 @@ fn get_of_the_seen(r: u8) -> KeyRequest {
             r: r.into(),
             ..QuorumOptions::default()
         },
+        element: None,
     })
 }
 

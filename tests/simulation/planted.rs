@@ -36,6 +36,7 @@ const BAD_DISKS: &[Feature] = &[
 
 /// Each bug, and what shows it soonest.
 const BUGS: &[(PlantedBug, Shown)] = &[
+    (PlantedBug::ObserveAtEachAttempt, InMix),
     (PlantedBug::VerifyByTheMidpoint, InMix),
     (PlantedBug::ForgetCommandIds, InMix),
     (PlantedBug::CancelOutsidePaxos, InMix),

@@ -6,7 +6,7 @@
 use xxhash_rust::xxh3::Xxh3;
 
 use crate::failpoints::{self, PlantedBug};
-use crate::message::client::{Delete, Put, Update};
+use crate::message::client::{Delete, Put};
 use crate::version::{Attributes, RequestId};
 
 /// Derives a put's request id from the put's content and the caller's id `given`.
@@ -14,9 +14,6 @@ pub fn of_put(given: RequestId, put: &Put) -> RequestId {
     let mut parts = vec![put.bucket.as_bytes(), &put.key, &put.context, &put.value];
     let attributes = put.attributes.as_deref();
     parts.extend(attributes.into_iter().flat_map(texts));
-    if put.update == Some(Update::Remove) {
-        parts.push(b"remove");
-    }
     hashed(given, &parts)
 }
 
@@ -24,6 +21,11 @@ pub fn of_put(given: RequestId, put: &Put) -> RequestId {
 pub fn of_delete(given: RequestId, delete: &Delete) -> RequestId {
     let parts = [delete.bucket.as_bytes(), &delete.key, &delete.context];
     hashed(given, &parts)
+}
+
+/// Derives the request id of a remove from a set. Its context is left out, since each attempt of a caller reads anew.
+pub fn of_remove(given: RequestId, bucket: &str, key: &[u8], element: &[u8]) -> RequestId {
+    hashed(given, &[bucket.as_bytes(), key, element, b"remove"])
 }
 
 fn texts(attributes: &Attributes) -> impl Iterator<Item = &[u8]> {

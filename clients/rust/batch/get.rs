@@ -75,6 +75,7 @@ impl GetBatch {
             key,
             context: Bytes::new(),
             options,
+            element: None,
         });
         let time = self.target.time(self.timeout);
         self.target

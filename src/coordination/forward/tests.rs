@@ -46,6 +46,7 @@ fn get() -> ClientRequest<()> {
         key: Bytes::from_static(b"cart"),
         context: Bytes::new(),
         options: QuorumOptions::default(),
+        element: None,
     };
     ClientRequest {
         key_request: KeyRequest::Get(get),

@@ -123,6 +123,7 @@ fn get() -> Get {
         key: key(),
         context: Bytes::new(),
         options,
+        element: None,
     }
 }
 

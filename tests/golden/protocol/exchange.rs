@@ -145,6 +145,7 @@ fn get(bucket: &str) -> Get {
         key: Bytes::from_static(KEY),
         context: Bytes::new(),
         options: QuorumOptions::default(),
+        element: None,
     }
 }
 

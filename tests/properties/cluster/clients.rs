@@ -22,9 +22,17 @@ pub struct Seen {
 /// What a client asked for.
 #[derive(Clone, Debug)]
 pub enum Wanted {
-    Put { value: Value, seen: Seen },
-    Delete { seen: Seen },
-    Get { must_see: BTreeSet<Value> },
+    Put {
+        value: Value,
+        seen: Seen,
+    },
+    Delete {
+        seen: Seen,
+    },
+    Get {
+        must_see: BTreeSet<Value>,
+        element: None,
+    },
 }
 
 /// A request and its fate.
@@ -137,7 +145,10 @@ impl Clients {
                 self.seen.push(seen);
                 BTreeSet::new()
             }
-            Wanted::Get { must_see } => {
+            Wanted::Get {
+                must_see,
+                element: None,
+            } => {
                 let got: Got = decode(Get::KIND, body).expect("a get's answer");
                 let values: Vec<Value> = got
                     .values

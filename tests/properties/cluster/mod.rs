@@ -145,7 +145,11 @@ impl Cluster {
                     self.delete(*via, seen);
                 }
             }
-            Step::Get { via, context } => {
+            Step::Get {
+                via,
+                context,
+                element: None,
+            } => {
                 let seen = context.as_ref().and_then(|index| self.seen(index));
                 self.get(*via, seen.unwrap_or_default(), QuorumOptions::default());
             }
@@ -340,12 +344,20 @@ impl Cluster {
             key: Bytes::from_static(KEY),
             context: seen.context,
             options,
+            element: None,
         });
         let must_see = match self.rule() {
             ConflictRule::Lww => BTreeSet::new(),
             _ => self.clients.told(),
         };
-        self.ask(via, key_request, Wanted::Get { must_see });
+        self.ask(
+            via,
+            key_request,
+            Wanted::Get {
+                must_see,
+                element: None,
+            },
+        );
     }
 
     fn ask(&mut self, via: usize, key_request: KeyRequest, wanted: Wanted) {

@@ -64,6 +64,10 @@ pub struct Get {
     pub context: Bytes,
     /// Overrides of the bucket's quorum.
     pub options: QuorumOptions,
+    /// Reads one element of a set. The reply's context covers only the adds of this element, so a [`Delete`] with that
+    /// context removes the element, and takes no later add however often it is sent.
+    #[serde(default)]
+    pub element: Option<Bytes>,
 }
 
 /// One value of a key.
@@ -134,8 +138,7 @@ pub enum Condition {
 pub enum Update {
     /// Adds the put's value to a set.
     Add,
-    /// Removes the put's value from a set. A concurrent add wins.
-    Remove,
+
     /// Adds a number to a counter. An increment that may have been applied is never applied again.
     Increment(i64),
 }

@@ -42,9 +42,10 @@ impl RequestError {
                     || matches!(kind, BucketChange::KIND | SliceWrite::KIND)
             }
             Self::KeyLength { .. } => names_a_key(kind),
-            Self::BadQuorum { .. } | Self::BadContext(_) | Self::TimeUnverified => {
-                kind == Get::KIND || writes(kind)
-            }
+            Self::BadQuorum { .. }
+            | Self::BadContext(_)
+            | Self::WrongType { .. }
+            | Self::TimeUnverified => kind == Get::KIND || writes(kind),
             Self::QuorumUnreachable { .. } => {
                 writes(kind) || kind == Get::KIND || changes_metadata(kind)
             }
@@ -54,7 +55,6 @@ impl RequestError {
             | Self::NoOwnerReplied { .. } => kind == Get::KIND,
             Self::ContextRequired
             | Self::ConditionFailed { .. }
-            | Self::WrongType { .. }
             | Self::ClockOff { .. }
             | Self::WrongStamp { .. }
             | Self::Outranked { .. } => writes(kind),
