@@ -241,6 +241,10 @@ pub enum PlantedBug {
     AcceptAnyCertificate = 111,
     /// The HTTP API serves a page of another origin.
     ServeAnyOrigin = 112,
+    /// An owner that lacks a counter begins a new window of expiry without asking the other owners.
+    BeginAWindowBlindly = 132,
+    /// A delete of a counter covers only dots, so the next increment of a run brings the run's whole total back.
+    DeleteCountersByDots = 131,
     /// A remove takes the adds that its coordinator has, and not only those that its client has observed.
     ObserveAtEachAttempt = 130,
     /// The median of the clocks counts as verified if a majority has replied, although the clocks disagree.
@@ -253,7 +257,7 @@ pub enum PlantedBug {
 
 impl PlantedBug {
     /// Every bug with its name.
-    pub const ALL: [(&'static str, Self); 118] = [
+    pub const ALL: [(&'static str, Self); 120] = [
         ("acknowledge-before-write", Self::AcknowledgeBeforeWrite),
         ("skip-the-overlay", Self::SkipTheOverlay),
         ("reuse-an-origin", Self::ReuseAnOrigin),
@@ -380,6 +384,8 @@ impl PlantedBug {
         ("let-readers-write", Self::LetReadersWrite),
         ("accept-any-certificate", Self::AcceptAnyCertificate),
         ("serve-any-origin", Self::ServeAnyOrigin),
+        ("begin-a-window-blindly", Self::BeginAWindowBlindly),
+        ("delete-counters-by-dots", Self::DeleteCountersByDots),
         ("observe-at-each-attempt", Self::ObserveAtEachAttempt),
         ("verify-by-the-midpoint", Self::VerifyByTheMidpoint),
         ("forget-command-ids", Self::ForgetCommandIds),

@@ -213,7 +213,7 @@ pub fn named(record: &Record) -> impl Iterator<Item = (Dot, String)> {
 pub fn name_of_version(version: &Version) -> Option<String> {
     match &version.value {
         Value::Live { bytes, attributes } => Some(name_of(attributes.as_deref(), bytes)),
-        Value::Tombstone => None,
+        Value::Tombstone | Value::Reset(_) => None,
     }
 }
 

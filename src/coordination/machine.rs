@@ -387,6 +387,9 @@ impl<C> Coordinator<C> {
                 Wanted::of(key_request),
                 step,
             ))),
+            Work::Write(write) if write.is_increment() => {
+                State::Read(Box::new(Read::start_for(write, step)))
+            }
             Work::Write(write) => State::Write(Write::start(write, repeated, step)),
             Work::ReadFirst(put) => State::Read(Box::new(Read::start_for(put, step))),
             Work::Forward => State::Forward(Forwarding::start(&key_request, repeated, step)),

@@ -51,6 +51,15 @@ enum Proof {
 
 impl Read {
     pub(super) fn start<C>(seen: History, wanted: Wanted, step: &mut Step<'_, C>) -> Self {
+        Self::begin(seen, wanted, None, step)
+    }
+
+    fn begin<C>(
+        seen: History,
+        wanted: Wanted,
+        next_write: Option<Box<ClientWrite>>,
+        step: &mut Step<'_, C>,
+    ) -> Self {
         let mut read = Self {
             tracker: step.common.replica_set.track_read(&step.common.quorum),
             seen,
@@ -64,7 +73,7 @@ impl Read {
             hedged: false,
             stopwatch: Stopwatch::default(),
             repair: None,
-            next_write: None,
+            next_write,
         };
         match step.take_place_of_a_reader() {
             Some(local) => {
@@ -80,12 +89,10 @@ impl Read {
         read
     }
 
-    /// Starts the read that precedes a blind put.
+    /// Starts the read that precedes a write.
     pub(super) fn start_for<C>(put: Box<ClientWrite>, step: &mut Step<'_, C>) -> Self {
-        Self {
-            next_write: Some(put),
-            ..Self::start(History::new(), Wanted::default(), step)
-        }
+        step.common.precedes_an_increment = put.is_increment();
+        Self::begin(History::new(), Wanted::default(), Some(put), step)
     }
 
     pub(super) fn on_reply<C>(
@@ -186,6 +193,9 @@ impl Read {
             .acknowledge(place, &mut self.tracker);
         if step.common.is_answered() {
             return self.repair_late(step);
+        }
+        if step.common.knows_the_window(&mut self.merge) {
+            return self.reply(step);
         }
         if let Some(repair) = &mut self.repair {
             // A reply that arrives during a read repair is deferred: its new versions are on too few owners to be
@@ -305,6 +315,10 @@ impl Read {
         }
         match self.tracker.progress() {
             Progress::Pending => {}
+            // An increment needs no read quorum: it begins a window of its own rather than fail.
+            Progress::Unreachable | Progress::Met if step.common.precedes_an_increment => {
+                self.reply(step)
+            }
             Progress::Unreachable if self.ask_silent(step) => self.settle(step),
             Progress::Unreachable => step.unreachable(self.tracker.tally()),
             Progress::Met => self.conclude(step),

@@ -12,6 +12,7 @@
 //! The write is a separate operation from the read: late replies to the read or to its read repair must not count as
 //! acknowledgements of the write.
 
+use super::read_merge::ReadMerge;
 use super::step::Common;
 use crate::replica::ClientWrite;
 use crate::version::Record;
@@ -24,6 +25,16 @@ pub(super) struct NextWrite<C> {
 }
 
 impl<C> Common<C> {
+    /// Whether the read before an increment may end: it has found the counter, mostly in the local replica, or as many
+    /// replicas have replied as the write needs. An owner that has missed the counter would give it a second expiry.
+    pub(super) fn knows_the_window(&self, merge: &mut ReadMerge) -> bool {
+        self.precedes_an_increment && {
+            merge.update(self.target.bucket.conflict);
+            let has_counter = merge.record().visible(self.time).next().is_some();
+            has_counter || merge.sound() >= self.quorum.write_quorum().into()
+        }
+    }
+
     /// Ends the read of a blind put, and hands its client over to the write.
     pub(super) fn write_next(&mut self, mut write: Box<ClientWrite>, found: &Record) {
         let Some(client) = self.client.take() else {

@@ -70,11 +70,15 @@ pub(super) fn reply_of<C>(
 }
 
 fn context_of<C>(record: &Record, step: &Step<'_, C>) -> Context {
-    if step.common.may_miss_a_retry() {
+    let mut context = if step.common.may_miss_a_retry() {
         record.context_with_ids()
     } else {
         record.context()
+    };
+    if step.common.target.bucket.value_type == ValueType::Counter {
+        context.observed = Some(counter::observed(record));
     }
+    context
 }
 
 fn values_of(record: &Record, value_type: ValueType, now: WallTime) -> Vec<Sibling> {

@@ -62,7 +62,9 @@ pub(super) struct Common<C> {
     pub(super) passed_over: Places,
     /// Owners that have missed the write.
     pub(super) missed: Places,
-    /// The blind put that follows this read.
+    /// Whether this read only looks for the expiry of a counter, and so need not wait for a sync.
+    pub(super) precedes_an_increment: bool,
+    /// The write that follows this read.
     pub(super) next: Option<Box<NextWrite<C>>>,
 }
 
@@ -109,6 +111,7 @@ impl<C> Common<C> {
             away: Places::default(),
             passed_over: Places::default(),
             missed: Places::default(),
+            precedes_an_increment: false,
             next: None,
         }
     }
@@ -317,6 +320,7 @@ impl<C> Step<'_, C> {
         let durability = match (&action, target.bucket.durability, self.common.durability()) {
             // The local copy of a buffered write goes into the next group commit.
             (Action::Write(_), _, Durability::Buffered) => Durability::SyncLater,
+            (Action::ReadWithLeaf, ..) if self.common.precedes_an_increment => Durability::Buffered,
             (Action::Read(_) | Action::ReadWithLeaf, BucketDurability::Buffered, _) => {
                 Durability::Buffered
             }

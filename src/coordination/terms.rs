@@ -27,12 +27,12 @@ pub(super) fn terms_of<C>(
         (ValueType::Bytes, None, Some(Condition::Absent)) if !is_put => Some("delete if absent"),
         (ValueType::Bytes, None, _)
         | (ValueType::Set, Some(Update::Add), None)
-        | (ValueType::Counter, Some(Update::Increment(_)), None) => None,
+        | (ValueType::Counter, Some(Update::Increment(_) | Update::MergeIncrements), None) => None,
         (_, None, None) => is_put.then_some("put"),
         (_, _, Some(_)) => Some("with a condition"),
         (_, Some(Update::Add), _) => Some("add"),
 
-        (_, Some(Update::Increment(_)), _) => Some("increment"),
+        (_, Some(Update::Increment(_) | Update::MergeIncrements), _) => Some("increment"),
     };
     if let Some(operation) = operation {
         return Err(RequestError::WrongType {

@@ -1,44 +1,74 @@
-//! A counter with one version for each origin, as a PN-counter has one entry for each actor (Shapiro et al., "A
-//! comprehensive study of Convergent and Commutative Replicated Data Types", 2011, section 3.1.3).
+//! A counter with one run of increments for each origin, as a PN-counter has one entry for each actor (Shapiro et al.,
+//! "A comprehensive study of Convergent and Commutative Replicated Data Types", 2011, section 3.1.3).
 //!
-//! Every start of a node draws new origins, so an owner folds the versions that all owners have into one base.
+//! A record has three kinds of versions, all with [`Shares`] as their value:
+//!
+//! - A **run** has the total of one origin. Each increment replaces it.
+//! - A **reset** says how far deletes have observed each run, since a run may have gone on before its origin heard of
+//!   the delete. A reset is no live value, so tombstone GC purges a record that has nothing else.
+//! - A **fold** replaces the runs that all owners have, since every start of a node draws new origins. It names its runs,
+//!   so that concurrent folds count each run once. The next fold replaces these names by one **base**.
 
-use std::collections::BTreeMap;
+use bytes::Bytes;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::share::{Base, Progress, Runs, Share};
+use super::shares::{Progress, Shares};
 use crate::failpoints::{self, PlantedBug};
 use crate::limits::COUNTER_VERSIONS_MAX;
 use crate::message::client::RequestError;
 use crate::time::WallTime;
 use crate::version::{
-    ConflictRule, Dot, Extras, History, Origin, Record, RequestId, Stamp, Value, Version,
+    ConflictRule, Context, ContextError, Dot, Extras, History, Origin, Record, RequestId, Stamp,
+    Value, Version,
 };
+
+/// No dot has the counter zero, so it marks a base among the runs.
+const BASE: u64 = 0;
+
+/// The replica that changes a counter.
+pub trait Owner {
+    /// The origin of the next dot.
+    fn origin(&self) -> Origin;
+    fn mint(&mut self) -> Dot;
+    /// Whether a dot is at or below the GC watermark: this owner has every write that was concurrent with it.
+    fn is_settled(&self, dot: Dot) -> bool;
+}
 
 /// An increment of a counter.
 #[derive(Clone, Copy, Debug)]
 pub struct Increment {
     pub delta: i64,
     pub now: WallTime,
-    /// The expiry of a counter that this increment begins; zero for none.
+    /// The expiry of the counter, unless the record has one; zero for none.
     pub expires_ms: u64,
 }
 
-/// The total; `None` if the counter has no visible version.
+/// The total; `None` if every increment has expired or is deleted.
 pub fn total(record: &Record, now: WallTime) -> Option<i128> {
-    record
-        .visible(now)
-        .next()
-        .map(|_| Shares::of(record.visible(now)).total())
+    shares(record, now).total()
 }
 
-/// Applies an increment with a new dot of `origin`, and returns that dot. `is_settled` tells whether a dot is at or below
-/// the GC watermark. Nothing is minted for an increment that is refused.
+/// The latest expiry of the counter's increments, where zero is the latest of all; `None` if it has no increments.
+pub fn expiry(record: &Record, now: WallTime) -> Option<u64> {
+    let expiries = record.visible(now).map(|version| version.extras.expires_ms);
+    expiries.max_by_key(|expires_ms| expires_ms.wrapping_sub(1))
+}
+
+/// What a reader of the record has observed, for its context.
+pub fn observed(record: &Record) -> Bytes {
+    let mut observed = Shares::of(record.versions()).all_deleted();
+    // A concurrent fold may replace the names that this reader has seen.
+    if let Some(base) = base_of(record.live().filter(|version| is_fold(version))) {
+        observed.delete(base, Progress { last: 1, total: 0 });
+    }
+    observed.to_bytes()
+}
+
+/// Applies an increment, and returns its dot. Nothing is minted for an increment that is refused.
 pub fn increment(
     record: &mut Record,
     increment: Increment,
-    origin: Origin,
-    is_settled: impl Fn(Dot) -> bool,
-    mut mint: impl FnMut() -> Dot,
+    owner: &mut impl Owner,
 ) -> Result<Dot, RequestError> {
     let Increment {
         delta,
@@ -54,93 +84,204 @@ pub fn increment(
             delta,
         });
     }
-    // A run keeps its expiry, and a new run joins the longest window. Zero is the longest of all.
-    let windows = record.visible(now).map(|version| {
-        (
-            version.dot.origin == origin,
-            version.extras.expires_ms.wrapping_sub(1),
-        )
-    });
-    let expires_ms = windows
-        .max()
-        .map_or(expires_ms, |(_, expiry)| expiry.wrapping_add(1));
+    let origin = owner.origin();
+    let own = |record: &Record| {
+        record
+            .live()
+            .find(|version| version.dot.origin == origin && !is_fold(version))
+            .cloned()
+    };
+    // A run keeps its expiry, and a new run joins the longest window.
+    let kept = own(record)
+        .filter(|own| !own.has_expired(now))
+        .map(|own| own.extras.expires_ms);
+    let expires_ms = kept.or_else(|| expiry(record, now)).unwrap_or(expires_ms);
     if record.versions().len() > COUNTER_VERSIONS_MAX {
-        fold(record, expires_ms, is_settled, &mut mint);
+        fold(record, expires_ms, owner);
     }
-    let own = record
-        .visible(now)
-        .filter(|version| version.dot.origin == origin && version.extras.expires_ms == expires_ms)
-        .find_map(|version| match Share::of(version)? {
-            Share::Run(first, progress) => Some((version.dot, first, progress.total)),
-            Share::Base(_) => None,
-        });
-    let dot = mint();
-    let (first, total) = own.map_or((dot, 0), |(_, first, total)| (first, total));
-    let run = Share::Run(
-        first,
-        Progress {
-            last: dot.counter,
-            total: total.saturating_add(delta.into()),
-        },
-    );
-    replace(
-        record,
-        own.map(|(replaced, ..)| replaced),
-        &run,
-        dot,
-        expires_ms,
-    );
+    let (own, dot) = (own(record), owner.mint());
+    let continued = Shares::of(own.iter().filter(|own| !own.has_expired(now)))
+        .runs
+        .pop_first();
+    let (first, total) = continued.map_or((dot, 0), |(first, progress)| (first, progress.total));
+    let progress = Progress {
+        last: dot.counter,
+        total: total.wrapping_add(delta.into()),
+    };
+    let run = Shares {
+        runs: [(first, progress)].into(),
+        ..Shares::default()
+    };
+    replace(record, own.map(|own| own.dot), dot, live(&run), expires_ms);
     Ok(dot)
 }
 
-/// Replaces the bases and the settled runs by one base. Once a base is settled, this owner has every concurrent fold and
-/// every later version of the folded runs, so the next base need not name those runs again.
-fn fold(
+/// Deletes exactly the increments that the context has observed. Returns the dot and the context of the delete.
+pub fn delete(
     record: &mut Record,
+    context: &Context,
+    owner: &mut impl Owner,
+) -> Result<(Dot, Context), RequestError> {
+    // The context of an increment has observed nothing.
+    let observed = context
+        .observed
+        .as_deref()
+        .and_then(Shares::parse)
+        .ok_or(RequestError::ContextRequired)?;
+    let all = Shares::of(record.versions());
+    let is_unknown_base =
+        |run: &Dot| run.counter == BASE && !observed.deleted.contains_key(&run.origin);
+    if all
+        .runs
+        .iter()
+        .any(|(run, progress)| is_unknown_base(run) && all.rest(*run, *progress).is_some())
+    {
+        return Err(ContextError::Folded.into());
+    }
+    let settled = Shares::of(resets(record).filter(|reset| owner.is_settled(reset.dot)));
+    let mut reset = observed.join(Shares::of(resets(record)));
+    // Once all owners have a delete, no run that it has ended can appear again.
+    let has_run = |origin: &Origin| all.runs.keys().any(|run| run.origin == *origin);
+    reset
+        .deleted
+        .retain(|origin, deleted| has_run(origin) || settled.deleted.get(origin) != Some(deleted));
+    if failpoints::is_planted(PlantedBug::DeleteCountersByDots) {
+        reset.deleted.clear();
+    }
+    let (replaced, dot, reset): (Vec<_>, _, _) = (
+        resets(record).map(|reset| reset.dot).collect(),
+        owner.mint(),
+        reset.to_bytes(),
+    );
+    record.cover(&context.history);
+    replace(record, replaced, dot, Value::Reset(reset.clone()), 0);
+    let mut context = Context {
+        observed: Some(reset),
+        ..context.clone()
+    };
+    context.history.insert(dot);
+    Ok((dot, context))
+}
+
+/// The increments of a lost node's record that a read of the cluster has not observed: their sum, and a value for [`merge`].
+pub fn unobserved(lost: &Record, read: &Context, now: WallTime) -> Option<(i128, Bytes)> {
+    let unseen = Shares::of(
+        lost.unseen(read)
+            .filter(|version| !version.has_expired(now)),
+    );
+    let mut missing = unseen.join(Shares::of(resets(lost)));
+    let observed = read
+        .observed
+        .as_deref()
+        .and_then(Shares::parse)
+        .unwrap_or_default();
+    let both = missing.clone().join(observed);
+    missing
+        .runs
+        .retain(|run, progress| both.rest(*run, *progress).is_some());
+    missing
+        .deleted
+        .retain(|origin, _| missing.runs.keys().any(|run| run.origin == *origin));
+    Some((both.total()?, missing.to_bytes()))
+}
+
+/// Adds runs under their own names, so that they count once however often they are merged. `None` if the value is
+/// malformed.
+pub fn merge(
+    record: &mut Record,
+    value: &[u8],
     expires_ms: u64,
-    is_settled: impl Fn(Dot) -> bool,
-    mint: impl FnOnce() -> Dot,
-) {
-    let is_folded =
-        |version: &&Version| is_settled(version.dot) && version.extras.expires_ms == expires_ms;
+    owner: &mut impl Owner,
+) -> Option<Dot> {
+    let shares = Shares::parse(value)?;
+    let is_foreign = |origin: &Origin| *origin != owner.origin();
+    if !shares
+        .runs
+        .keys()
+        .map(|run| &run.origin)
+        .chain(shares.deleted.keys())
+        .all(is_foreign)
+    {
+        return None;
+    }
+    let dot = owner.mint();
+    replace(record, None, dot, live(&shares), expires_ms);
+    Some(dot)
+}
+
+/// Replaces the folds and the settled runs by one fold. Once a fold is settled, this owner has every concurrent fold,
+/// every concurrent delete and every later version of its runs, so all owners compute the same base from it.
+fn fold(record: &mut Record, expires_ms: u64, owner: &mut impl Owner) {
+    let is_folded = |version: &&Version| {
+        owner.is_settled(version.dot) && version.extras.expires_ms == expires_ms
+    };
     let (folded, kept): (Vec<_>, Vec<_>) = record.live().partition(is_folded);
-    let dots: Vec<_> = folded.iter().map(|version| version.dot).collect();
-    let (folded, kept) = (Shares::of(folded.into_iter()), Shares::of(kept.into_iter()));
-    if !kept.bases.is_empty() || dots.len() < COUNTER_VERSIONS_MAX / 2 {
+    if kept.iter().any(|version| is_fold(version)) || folded.len() < COUNTER_VERSIONS_MAX / 2 {
         return;
     }
-    let mut included = folded.latest();
-    included.retain(|run, _| folded.runs.contains_key(run) || kept.runs.contains_key(run));
-    let parent = folded.bases.last_key_value().map_or(
-        Dot {
-            origin: Origin(0),
-            counter: 0,
-        },
-        |(dot, _)| *dot,
-    );
-    let sum = if failpoints::is_planted(PlantedBug::LoseFoldedIncrements) {
-        0
-    } else {
-        folded.total()
-    };
-    replace(
-        record,
-        dots,
-        &Share::Base(Base {
-            parent,
-            sum,
-            included,
-        }),
-        mint(),
-        expires_ms,
-    );
+    let (folds, runs): (Vec<&Version>, Vec<_>) =
+        folded.iter().partition(|version| is_fold(version));
+    let earlier = Shares::of(folds.iter().copied());
+    let going_on = Shares::of(runs.iter().chain(&kept).copied()).runs;
+    let mut next = Shares::of(runs);
+    let total = earlier.clone().join(Shares::of(resets(record))).total();
+    if let Some((base, total)) = base_of(folds.into_iter()).zip(total) {
+        next.runs.insert(base, Progress { last: 1, total });
+    }
+    // The base has the beginning of a run that has gone on.
+    next.deleted = earlier.all_deleted().deleted;
+    next.deleted
+        .retain(|origin, _| going_on.keys().any(|run| run.origin == *origin));
+    if failpoints::is_planted(PlantedBug::LoseFoldedIncrements) {
+        next.runs
+            .values_mut()
+            .for_each(|progress| progress.total = 0);
+    }
+    let replaced: Vec<_> = folded.iter().map(|version| version.dot).collect();
+    replace(record, replaced, owner.mint(), live(&next), expires_ms);
+}
+
+/// The name of the base that replaces these folds.
+fn base_of<'a>(folds: impl Iterator<Item = &'a Version>) -> Option<Dot> {
+    let hashes =
+        folds.map(|fold| xxh3_64_with_seed(&fold.dot.counter.to_be_bytes(), fold.dot.origin.0));
+    Some(Dot {
+        origin: Origin(hashes.reduce(u64::wrapping_add)?),
+        counter: BASE,
+    })
+}
+
+/// A run has ended with its own dot, and a fold has not.
+fn is_fold(version: &Version) -> bool {
+    let mut runs = Shares::of([version]).runs.into_iter();
+    !runs.any(|(run, progress)| {
+        run.origin == version.dot.origin && progress.last == version.dot.counter
+    })
+}
+
+fn shares(record: &Record, now: WallTime) -> Shares {
+    Shares::of(record.visible(now).chain(resets(record)))
+}
+
+fn resets(record: &Record) -> impl Iterator<Item = &Version> {
+    record
+        .versions()
+        .iter()
+        .filter(|version| matches!(version.value, Value::Reset(_)))
+}
+
+fn live(shares: &Shares) -> Value {
+    Value::Live {
+        bytes: shares.to_bytes(),
+        attributes: None,
+    }
 }
 
 fn replace(
     record: &mut Record,
     replaced: impl IntoIterator<Item = Dot>,
-    share: &Share,
     dot: Dot,
+    value: Value,
     expires_ms: u64,
 ) {
     let mut seen = History::new();
@@ -153,10 +294,7 @@ fn replace(
         // Two versions with one id would be merged as attempts of one write.
         request: RequestId::new(u128::from(dot.origin.0) << 64 | u128::from(dot.counter)),
         stamp: Stamp::ZERO,
-        value: Value::Live {
-            bytes: share.to_bytes(),
-            attributes: None,
-        },
+        value,
         extras: Extras {
             expires_ms,
             ..Extras::default()
@@ -165,204 +303,5 @@ fn replace(
     record.write(version, ConflictRule::Siblings);
 }
 
-/// The decoded versions of a counter.
-#[derive(Default)]
-struct Shares {
-    runs: Runs,
-    bases: BTreeMap<Dot, Base>,
-}
-
-impl Shares {
-    fn of<'a>(versions: impl Iterator<Item = &'a Version>) -> Self {
-        let mut shares = Self::default();
-        for version in versions {
-            match Share::of(version) {
-                Some(Share::Run(first, progress)) => _ = shares.runs.insert(first, progress),
-                Some(Share::Base(base)) => _ = shares.bases.insert(version.dot, base),
-                None => {}
-            }
-        }
-        shares
-    }
-
-    /// The furthest progress of each run that a version or a base knows.
-    fn latest(&self) -> Runs {
-        let mut latest = self.runs.clone();
-        for (run, progress) in self.bases.values().flat_map(|base| &base.included) {
-            latest
-                .entry(*run)
-                .and_modify(|known| *known = (*known).max(*progress))
-                .or_insert(*progress);
-        }
-        latest
-    }
-
-    /// Of concurrent folds only the last counts. Each run adds what that base does not include.
-    fn total(&self) -> i128 {
-        let winners: BTreeMap<Dot, &Base> = self
-            .bases
-            .values()
-            .map(|base| (base.parent, base))
-            .collect();
-        let sum_of = |runs: &Runs| {
-            runs.values()
-                .fold(0, |sum: i128, run| sum.wrapping_add(run.total))
-        };
-        let bases = winners
-            .values()
-            .map(|base| base.sum.wrapping_sub(sum_of(&base.included)));
-        bases.fold(sum_of(&self.latest()), i128::wrapping_add)
-    }
-}
-
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    const NOW: WallTime = WallTime(1);
-
-    /// Three owners that increment, restart and merge at random.
-    struct Owners {
-        records: [Record; 3],
-        dots: [Dot; 3],
-        /// The dots that all owners had at the start of the current GC round, and the owners' merges since then.
-        round: (History, [[bool; 3]; 3]),
-        settled: History,
-    }
-
-    impl Owners {
-        fn merge(&mut self, into: usize, from: usize) {
-            let other = self.records[from].clone();
-            self.records[into].merge(&other, ConflictRule::Siblings);
-            self.round.1[into][from] = true;
-            if self.round.1.as_flattened().iter().all(|merged| *merged) {
-                let mut common = History::new();
-                for (origin, _) in self.records[0].history().covered() {
-                    common.cover(
-                        origin,
-                        self.records
-                            .iter()
-                            .map(|record| record.history().up_to(origin))
-                            .min()
-                            .unwrap(),
-                    );
-                }
-                self.settled = std::mem::replace(&mut self.round, (common, [[false; 3]; 3])).0;
-            }
-        }
-
-        fn add(&mut self, owner: usize, delta: i64) {
-            let (last, increment) = (
-                &mut self.dots[owner],
-                Increment {
-                    delta,
-                    now: NOW,
-                    expires_ms: 0,
-                },
-            );
-            let origin = last.origin;
-            let mint = || {
-                last.counter += 1;
-                *last
-            };
-            super::increment(
-                &mut self.records[owner],
-                increment,
-                origin,
-                |dot| self.settled.contains(dot),
-                mint,
-            )
-            .unwrap();
-        }
-    }
-
-    #[test]
-    fn concurrent_folds_lose_and_double_nothing_and_keep_the_record_small() {
-        for seed in 0..20_u64 {
-            let start = |number| Dot {
-                origin: Origin(number),
-                counter: 0,
-            };
-            let mut owners = Owners {
-                records: Default::default(),
-                dots: [1, 2, 3].map(start),
-                round: Default::default(),
-                settled: History::new(),
-            };
-            let (mut expected, mut most) = (0, 0);
-            for step in 4..1500_u64 {
-                let [kind, one, other, delta, ..] =
-                    xxhash_rust::xxh3::xxh3_64_with_seed(&step.to_be_bytes(), seed).to_be_bytes();
-                let (one, other, delta) = (
-                    usize::from(one % 3),
-                    usize::from(other % 3),
-                    i64::from(delta) - 100,
-                );
-                match kind % 8 {
-                    0 => owners.dots[one] = start(step),
-                    1..4 => {
-                        owners.add(one, delta);
-                        expected += i128::from(delta);
-                    }
-                    _ => owners.merge(one, other),
-                }
-                most = most.max(owners.records[one].versions().len());
-            }
-            (1..3).for_each(|from| owners.merge(0, from));
-            assert_eq!(
-                total(&owners.records[0], NOW),
-                Some(expected),
-                "seed {seed}"
-            );
-            assert!(most < 100, "{most} versions with seed {seed}");
-        }
-    }
-
-    #[test]
-    fn an_overflow_is_refused_and_changes_nothing() {
-        let (mut record, origin) = (Record::new(), Origin(1));
-        let mut add = |delta, counter| {
-            increment(
-                &mut record,
-                Increment {
-                    delta,
-                    now: NOW,
-                    expires_ms: 0,
-                },
-                origin,
-                |_| false,
-                || Dot { origin, counter },
-            )
-        };
-        add(i64::MAX, 1).unwrap();
-        assert!(matches!(
-            add(1, 2),
-            Err(RequestError::CounterOverflow { .. })
-        ));
-        assert_eq!(total(&record, NOW), Some(i64::MAX.into()));
-    }
-
-    #[test]
-    fn a_run_never_moves_into_the_next_window() {
-        let add = |record: &mut Record, (origin, counter), now, expires_ms| {
-            let (origin, now) = (Origin(origin), WallTime(now));
-            increment(
-                record,
-                Increment {
-                    delta: 1,
-                    now,
-                    expires_ms,
-                },
-                origin,
-                |_| false,
-                || Dot { origin, counter },
-            )
-            .unwrap();
-        };
-        let mut record = Record::new();
-        add(&mut record, (1, 1), 10, 100);
-        add(&mut record, (2, 1), 100, 200);
-        add(&mut record, (1, 2), 99, 199);
-        assert_eq!(total(&record, WallTime(150)), Some(1));
-    }
-}
+mod tests;

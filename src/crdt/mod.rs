@@ -4,4 +4,4 @@
 
 pub mod counter;
 pub mod set;
-mod share;
+mod shares;

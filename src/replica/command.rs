@@ -220,8 +220,10 @@ impl ClientWrite {
         self.terms.as_ref()?.condition
     }
 
-    pub fn update(&self) -> Option<Update> {
-        self.terms.as_ref()?.update
+    pub fn is_increment(&self) -> bool {
+        self.terms
+            .as_ref()
+            .is_some_and(|terms| matches!(terms.update, Some(Update::Increment(_))))
     }
 
     /// Whether the write is a delete in a bucket of this type.

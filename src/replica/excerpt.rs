@@ -52,7 +52,7 @@ fn sibling(version: &Version) -> Option<Sibling> {
             value: bytes.clone(),
             attributes: attributes.clone(),
         }),
-        Value::Tombstone => None,
+        Value::Tombstone | Value::Reset(_) => None,
     }
 }
 

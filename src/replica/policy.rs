@@ -391,8 +391,13 @@ impl Policy {
         }
         let ended = existing.ended_writes(|dot| ours.has_ended(dot));
         let mint = &mut self.mint;
-        let written = match terms::check(write, &existing, command.rule)? {
-            Some(increment) => Ok(terms::increment(existing, increment, mint, ours)?),
+        terms::check(write, &existing, command.rule)?;
+        let written = match write
+            .terms
+            .as_deref()
+            .filter(|terms| terms.value_type == ValueType::Counter)
+        {
+            Some(terms) => Ok(terms::change_counter(existing, (write, terms), mint, ours)?),
             None => {
                 let write = terms::resolved(write, &existing, ours)?;
                 write::apply(existing, &write, command.rule, || mint.next())

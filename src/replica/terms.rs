@@ -10,34 +10,32 @@ use super::write::Written;
 use crate::crdt::counter::{self, Increment};
 use crate::crdt::set;
 use crate::failpoints::{self, PlantedBug};
-use crate::limits::RECORD_LEN_MAX;
-use crate::message::client::{Condition, RequestError, Update};
-use crate::version::{ConflictRule, Context, Record, Stamp, Version};
+use crate::limits::{CONTEXT_LEN_MAX, RECORD_LEN_MAX};
+use crate::message::Message;
+use crate::message::client::{Condition, Put, RequestError, Update};
+use crate::version::{ConflictRule, Context, Dot, Origin, Record, Stamp, Version};
 
-/// Checks the condition of a write. Returns the increment, if the write is one.
+/// The context of a read names every run, so merged runs must leave it room.
+const COUNTER_LEN_MAX: usize = CONTEXT_LEN_MAX / 2;
+
+/// Checks the condition of a write.
 pub(super) fn check(
     write: &ClientWrite,
     local: &Record,
     rule: ConflictRule,
-) -> Result<Option<Increment>, RequestError> {
-    let Some(terms) = &write.terms else {
-        return Ok(None);
+) -> Result<(), RequestError> {
+    let Some((terms, condition)) = write.terms.as_deref().zip(write.condition()) else {
+        return Ok(());
     };
-    if let Some(condition) = terms.condition {
-        // The local record has the racing writes, and the read has found the writes that this owner has missed.
-        let mut record = local.clone();
-        record.merge(&terms.found, rule);
-        record.check_time(terms.now)?;
-        check_condition(condition, write, terms, &record)?;
-    }
-    Ok(match terms.update {
-        Some(Update::Increment(delta)) => Some(Increment {
-            delta,
-            now: terms.now,
-            expires_ms: terms.expires_ms,
-        }),
-        _ => None,
-    })
+    check_condition(condition, write, terms, &known(terms, local, rule)?)
+}
+
+/// The local record has the racing writes, and the read has found the writes that this owner has missed.
+fn known(terms: &Terms, local: &Record, rule: ConflictRule) -> Result<Record, RequestError> {
+    let mut record = local.clone();
+    record.merge(&terms.found, rule);
+    record.check_time(terms.now)?;
+    Ok(record)
 }
 
 fn check_condition(
@@ -64,20 +62,70 @@ fn check_condition(
     }
 }
 
-pub(super) fn increment(
+struct CounterOwner<'a> {
+    mint: &'a mut Mint,
+    ours: &'a Processed<'a>,
+}
+
+impl counter::Owner for CounterOwner<'_> {
+    fn origin(&self) -> Origin {
+        self.mint.origin()
+    }
+
+    fn mint(&mut self) -> Dot {
+        self.mint.next()
+    }
+
+    fn is_settled(&self, dot: Dot) -> bool {
+        self.ours.has_ended(dot)
+    }
+}
+
+/// Applies an increment, a merge of increments, or a delete to a counter.
+pub(super) fn change_counter(
     mut record: Record,
-    increment: Increment,
+    (write, terms): (&ClientWrite, &Terms),
     mint: &mut Mint,
     ours: &Processed<'_>,
 ) -> Result<Written, RequestError> {
-    let dot = counter::increment(
-        &mut record,
-        increment,
-        mint.origin(),
-        |dot| ours.has_ended(dot),
-        || mint.next(),
-    )?;
-    let mut context = Context::default();
+    let (owner, mut context) = (&mut CounterOwner { mint, ours }, Context::default());
+    let (now, expires_ms) = (terms.now, terms.expires_ms);
+    let dot = match (&write.value, terms.update) {
+        (None, _) => {
+            let dot;
+            (dot, context) = counter::delete(&mut record, &write.context, owner)?;
+            dot
+        }
+        (_, Some(Update::Increment(delta))) => {
+            record.check_time(now)?;
+            let mut expires_ms = expires_ms;
+            if counter::expiry(&record, now).is_none()
+                && !failpoints::is_planted(PlantedBug::BeginAWindowBlindly)
+            {
+                expires_ms = counter::expiry(&known(terms, &record, ConflictRule::Siblings)?, now)
+                    .unwrap_or(expires_ms);
+            }
+            counter::increment(
+                &mut record,
+                Increment {
+                    delta,
+                    now,
+                    expires_ms,
+                },
+                owner,
+            )?
+        }
+        (Some((value, _)), _) => {
+            let has_room = record.values_len() + value.len() <= COUNTER_LEN_MAX;
+            let dot = has_room
+                .then(|| counter::merge(&mut record, value, expires_ms, owner))
+                .flatten();
+            dot.ok_or_else(|| RequestError::Malformed {
+                kind: Put::KIND.0,
+                cause: format!("{} bytes are no increments of a lost node, or take the counter over {COUNTER_LEN_MAX}", value.len()),
+            })?
+        }
+    };
     context.history.insert(dot);
     Ok(Written {
         record,

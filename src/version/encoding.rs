@@ -6,7 +6,7 @@
 //!   [ [[origin, counter], …],           counters: all dots up to them are covered
 //!     [[origin, counter], …],           single dots covered beyond the counters
 //!     [[tag, dot, request, stamp, attributes | nil, value, aliases, repeated], …],
-//!                                         tag 1: a live value; tag 2: a tombstone;
+//!                                         tag 1: a live value; tag 2: a tombstone; tag 3: a counter's reset;
 //!                                         expiry and type follow, unless both are zero
 //!     dedup ids ]                         8 bytes each
 //! ```
@@ -30,6 +30,7 @@ pub(super) const BODY_AT: usize = 21;
 
 pub(super) const TAG_LIVE: u64 = 1;
 const TAG_TOMBSTONE: u64 = 2;
+const TAG_RESET: u64 = 3;
 
 pub(super) const RECORD_FIELDS: u32 = 4;
 pub(super) const VERSION_FIELDS: u32 = 8;
@@ -147,6 +148,7 @@ impl Version {
         let (tag, attributes, value) = match &self.value {
             Value::Live { bytes, attributes } => (TAG_LIVE, attributes.as_deref(), &bytes[..]),
             Value::Tombstone => (TAG_TOMBSTONE, None, &[][..]),
+            Value::Reset(bytes) => (TAG_RESET, None, &bytes[..]),
         };
         let has_extras = self.extras != Extras::default();
         fields.tuple(if has_extras {
@@ -184,6 +186,7 @@ impl Version {
                 attributes,
             },
             TAG_TOMBSTONE => Value::Tombstone,
+            TAG_RESET => Value::Reset(bytes.slice_ref(value)),
             tag => return Err(Cause::Tag(tag)),
         };
         let mut aliases = Vec::new();

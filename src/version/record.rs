@@ -51,7 +51,7 @@ impl Version {
     pub fn bytes(&self) -> Option<&Bytes> {
         match &self.value {
             Value::Live { bytes, .. } => Some(bytes),
-            Value::Tombstone => None,
+            Value::Tombstone | Value::Reset(_) => None,
         }
     }
 
@@ -62,6 +62,7 @@ impl Version {
                 bytes.len() + attributes.as_ref().map_or(0, |attributes| attributes.len())
             }
             Value::Tombstone => 0,
+            Value::Reset(bytes) => bytes.len(),
         }
     }
 
@@ -79,6 +80,8 @@ pub enum Value {
         attributes: Option<Box<Attributes>>,
     },
     Tombstone,
+    /// The tombstone of a counter, with the increments that were deleted.
+    Reset(Bytes),
 }
 
 /// The siblings of a key and the dots that the record has seen.
@@ -115,7 +118,7 @@ impl Record {
 
     /// Versions with a live value.
     pub fn live(&self) -> impl Iterator<Item = &Version> {
-        let live = |version: &&Version| version.value != Value::Tombstone;
+        let live = |version: &&Version| matches!(version.value, Value::Live { .. });
         self.versions.iter().filter(live)
     }
 

@@ -23,6 +23,10 @@ const NOT_MIXED: &[(&str, &str)] = &[
     ("SliceWrite", "as RestoreBegin"),
     ("RecordMerge", "as RestoreBegin"),
     (
+        "Update::MergeIncrements",
+        "the command line drives a salvage: tests/process/salvage.rs",
+    ),
+    (
         "LayoutCommit.without",
         "it gives up acknowledged writes: lost_majorities.rs",
     ),

@@ -36,6 +36,8 @@ const BAD_DISKS: &[Feature] = &[
 
 /// Each bug, and what shows it soonest.
 const BUGS: &[(PlantedBug, Shown)] = &[
+    (PlantedBug::BeginAWindowBlindly, InMix),
+    (PlantedBug::DeleteCountersByDots, InMix),
     (PlantedBug::ObserveAtEachAttempt, InMix),
     (PlantedBug::VerifyByTheMidpoint, InMix),
     (PlantedBug::ForgetCommandIds, InMix),

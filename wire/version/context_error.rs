@@ -27,6 +27,11 @@ pub enum ContextError {
         /// Last counter that the origin has issued.
         minted: u64,
     },
+    /// The increments that the context has observed can't be told from later ones any more.
+    #[error(
+        "the counter's old increments were folded after this context was read: read the key again"
+    )]
+    Folded,
 }
 
 impl ContextError {

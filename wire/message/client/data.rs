@@ -141,6 +141,8 @@ pub enum Update {
 
     /// Adds a number to a counter. An increment that may have been applied is never applied again.
     Increment(i64),
+    /// Adds the increments that `cartwheel salvage` has found on a lost node. Merging the same value again changes nothing.
+    MergeIncrements,
 }
 
 /// The reply to a successful put.
