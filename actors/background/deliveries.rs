@@ -83,7 +83,15 @@ impl NodeContext {
         at_once: u16,
     ) -> StepReport {
         let credits = Arc::new(Semaphore::new(at_once.into()));
-        let hand_offs = hints.map(|hint| self.hand_off(hint, known.cloned(), &credits));
+        let hints: Vec<_> = hints.collect();
+        let gone = self.gone(hints.iter().map(|hint| hint.key.bucket())).await;
+        let hand_offs = hints.into_iter().map(async |hint| {
+            if gone.contains(&hint.key.bucket()) {
+                let _credit = credits.acquire().await.ok()?;
+                return self.discard_hinted(hint).await.then_some(0);
+            }
+            self.hand_off(hint, known.cloned(), &credits).await
+        });
         let mut report = StepReport::default();
         for bytes in join_all(hand_offs).await {
             report.outcome.tried += 1;
@@ -111,10 +119,7 @@ impl NodeContext {
         credits: &Arc<Semaphore>,
     ) -> Option<u64> {
         let ring = self.ring();
-        if ring.is_deleted(hint.key.bucket()) {
-            let _credit = credits.acquire().await.ok()?;
-            return self.discard_hinted(hint).await.then_some(0);
-        }
+
         let HintKey { owner, key } = hint;
         let target = ring.target(ring.bucket_of(key.bucket())?, &key.key());
         let credit = Arc::clone(credits).acquire_owned().await.ok()?;

@@ -22,6 +22,7 @@ mod hint_store;
 mod holds;
 mod ingestion;
 mod job;
+mod orphans;
 mod record_pulls;
 mod scheduler;
 mod scrub;

@@ -145,7 +145,7 @@ impl NodeContext {
             pulled.requests = Some(reply.requests);
             pulled.bytes += bytes_of(&reply.records);
             pulling.take(&reply, self.partition_bits())?;
-            pulled.merged += self.merge(reply.records, exchange).await;
+            self.merge(reply.records, exchange, pulled).await;
         }
         pulled.is_whole &= pulling.is_whole();
         let mut doubtful = pulling.doubtful(self.partition_bits());
@@ -153,7 +153,7 @@ impl NodeContext {
         let nothing = Record::new().encode();
         let obsolete = std::mem::take(&mut doubtful.obsolete).into_iter();
         let obsolete = obsolete.map(|key| (key.as_bytes().clone(), nothing.clone()));
-        pulled.merged += self.merge(obsolete.collect(), exchange).await;
+        self.merge(obsolete.collect(), exchange, pulled).await;
         Ok(doubtful)
     }
 
@@ -178,20 +178,32 @@ impl NodeContext {
     }
 
     /// Merges records of a peer into the replicas, and waits until the records are written.
-    async fn merge(&self, mut records: Vec<(Bytes, Bytes)>, exchange: &Exchange) -> Delivered {
-        let ring = self.ring();
-        records.retain(|(key, _)| {
-            !StoredKey::parse(key.clone()).is_ok_and(|key| ring.is_deleted(key.bucket()))
-        });
-        let tried = u32::try_from(records.len()).unwrap_or(u32::MAX);
-        let actions = records.into_iter().filter_map(|(key, record)| {
+    async fn merge(
+        &self,
+        mut records: Vec<(Bytes, Bytes)>,
+        exchange: &Exchange,
+        pulled: &mut Pulled,
+    ) {
+        let bucket = |key: &Bytes| Some(StoredKey::parse(key.clone()).ok()?.bucket());
+        let gone = self
+            .gone(records.iter().filter_map(|(key, _)| bucket(key)))
+            .await;
+        records.retain(|(key, _)| bucket(key).is_none_or(|bucket| !gone.contains(&bucket)));
+        let actions = records.iter().cloned().filter_map(|(key, record)| {
             let target = self.target(key)?;
             let clock = exchange.clock(target.stored.slice());
             let exchanged = Box::new(PulledRecord { record, clock });
             Some((target, Action::Exchange(exchanged)))
         });
         let delivered = self.execute(actions.collect()).await;
-        Delivered { tried, delivered }
+        if (delivered as usize) < records.len() {
+            // No later pull could store a malformed record either, so it counts as one that the peer can't read.
+            let all = records.len();
+            records.retain(|(_, record)| Record::decode(record).is_ok());
+            pulled.is_whole &= records.len() == all;
+        }
+        let tried = u32::try_from(records.len()).unwrap_or(u32::MAX);
+        pulled.merged += Delivered { tried, delivered };
     }
 
     /// Executes actions on local records, a few hundred at a time, since clients share the disk. Returns the number of

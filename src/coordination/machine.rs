@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::effect::Effect;
+use super::explaining;
 use super::forward::Forwarding;
 use super::latency::ObservedP95;
 use super::operation::{Operation, State};
@@ -17,7 +18,6 @@ use super::request::ClientRequest;
 use super::slab::Slab;
 use super::step::{Common, Step};
 use super::write::Write;
-use super::{KeyRequest, explaining};
 use crate::clock_offset::ClockOffsets;
 use crate::counters::CoordinatorCounters;
 use crate::failure::Health;
