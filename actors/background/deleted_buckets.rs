@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel::background::{Delivered, Paused, StepReport};
+use cartwheel::background::{Delivered, StepReport};
 use cartwheel::message::client::JobKind;
 use cartwheel::replica::{Action, Delivery};
 use cartwheel::ring::Target;
@@ -16,8 +16,12 @@ use super::streams::page_bytes;
 /// The time before a sweep, in which the writes in flight to a deleted bucket end. The scrub finds any later ones.
 const SWEEP_AFTER: Duration = Duration::from_secs(2);
 
+/// The longest pause before a sweep is repeated: a damaged table fails every sweep.
+const SWEEP_AGAIN_MAX: Duration = Duration::from_secs(600);
+
 /// Reads the whole store once after each deletion, or after several deletions together.
 pub async fn sweep_deleted_buckets(node: Arc<NodeContext>) {
+    let mut pause = SWEEP_AFTER;
     loop {
         let (changed, last) = (node.shards.ring.changed(), node.ring().last_deleted());
         if node.rebuild.swept() == last {
@@ -25,16 +29,23 @@ pub async fn sweep_deleted_buckets(node: Arc<NodeContext>) {
             continue;
         }
         tokio::time::sleep(SWEEP_AFTER).await;
-        if node.sweep().await.is_ok() {
+        let swept = node.sweep().await;
+        if swept == Some(true) {
+            pause = SWEEP_AFTER;
             node.rebuild.set_swept(last);
             // If the state is lost, the sweep is repeated.
             let _ = node.save_store_state().await;
+        } else if swept.is_some() {
+            tokio::time::sleep(pause).await;
+            pause = SWEEP_AGAIN_MAX.min(pause * 2);
         }
     }
 }
 
 impl NodeContext {
-    async fn sweep(&self) -> Result<(), Paused> {
+    /// Returns whether every record was read, and every discard has succeeded; `None` if the job is paused.
+    async fn sweep(&self) -> Option<bool> {
+        let mut is_whole = true;
         for partition in (0..=u16::MAX).take(1 << self.partition_bits()) {
             let [high, low] = partition.to_be_bytes();
             let (mut from, until) = (
@@ -42,7 +53,7 @@ impl NodeContext {
                 Bytes::from(vec![high, low, u8::MAX]),
             );
             loop {
-                let permit = self.scheduler.admit(JobKind::Cleanup).await?;
+                let permit = self.scheduler.admit(JobKind::Cleanup).await.ok()?;
                 let range = Range {
                     family: Family::Objects,
                     from,
@@ -52,18 +63,21 @@ impl NodeContext {
                     is_reversed: false,
                 };
                 // The scrub reports a partition that can't be read.
-                let read = self.reader.read(range).await.unwrap_or_default();
-                let delivered = self.discard_deleted(&read.entries).await;
+                let read = self
+                    .reader
+                    .read(range)
+                    .await
+                    .inspect_err(|_| is_whole = false)
+                    .unwrap_or_default();
+                let outcome = self.discard_deleted(&read.entries).await;
+                is_whole &= outcome.delivered == outcome.tried;
                 let bytes = read
                     .entries
                     .iter()
                     .map(|(key, record)| (key.len() + record.len()) as u64)
                     .sum();
                 permit.finish(StepReport {
-                    outcome: Delivered {
-                        tried: delivered,
-                        delivered,
-                    },
+                    outcome,
                     bytes,
                     delay_factor: self.delay_factor(JobKind::Cleanup),
                     ..StepReport::default()
@@ -74,24 +88,27 @@ impl NodeContext {
                 }
             }
         }
-        Ok(())
+        Some(is_whole)
     }
 
-    /// Discards those of these records that belong to deleted buckets, and returns their number.
-    pub(super) async fn discard_deleted(&self, records: &[(Bytes, Bytes)]) -> u32 {
+    /// Discards those of these records that belong to deleted buckets.
+    pub(super) async fn discard_deleted(&self, records: &[(Bytes, Bytes)]) -> Delivered {
         let ring = self.ring();
         if ring.last_deleted().is_none() {
-            return 0;
+            return Delivered::default();
         }
         let keys = records
             .iter()
             .filter_map(|(key, _)| StoredKey::parse(key.clone()).ok());
         let keys = keys.filter(|key| ring.is_deleted(key.bucket()));
-        self.execute(
-            keys.filter_map(|key| Some((self.local_target(key)?, Action::Discard)))
-                .collect(),
-        )
-        .await
+        let actions: Vec<_> = keys
+            .filter_map(|key| Some((self.local_target(key)?, Action::Discard)))
+            .collect();
+        let tried = u32::try_from(actions.len()).unwrap_or(u32::MAX);
+        Delivered {
+            tried,
+            delivered: self.execute(actions).await,
+        }
     }
 
     /// Discards a hinted record of a deleted bucket, and then its hint. Returns whether both are gone.
