@@ -47,7 +47,7 @@ impl BackupAdmin {
         let (node, shards) = (self.0.layouts.node, &self.0.layouts.shards);
         let ring = self.0.layouts.ring.current();
         let target = ring.locate(&merge.bucket, &merge.key)?;
-        if !ring.is_restoring() || !target.owners().contains(&node) {
+        if ring.restoring().is_none() || !target.owners().contains(&node) {
             let cause = "only an owner merges records, and only during a restore".to_owned();
             return Err(RequestError::NotServing { node, cause });
         }

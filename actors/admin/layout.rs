@@ -189,6 +189,7 @@ impl LayoutAdmin {
         ClusterDescription {
             view: ring.layout().view(),
             paused_jobs: ring.job_settings().paused().collect(),
+            restoring: ring.restoring().cloned(),
             moving: ring.moving(),
             waits_for: ring.awaited(&reports).into_iter().collect(),
             draining: ring

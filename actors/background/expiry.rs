@@ -30,7 +30,9 @@ pub async fn expire(node: Arc<NodeContext>, clock: ClusterClock) {
         if pass == 0 {
             from = index::expiry_entry(WallTime(0), &[]);
         }
-        if let Some(now) = clock.certain()
+        // A restore ends by comparing the stored records with its backup.
+        if node.ring().restoring().is_none()
+            && let Some(now) = clock.certain()
             && let Err(error) = node.expire_until(&mut from, now).await
         {
             tracing::warn!(%error, "could not read the index of expiries");

@@ -81,7 +81,14 @@ impl GcActor {
             TombstoneWait::Exchange { peer } => format!("a repair exchange with {peer}"),
             _ => "the GC grace period".to_owned(),
         });
-        self.node.scheduler.set_wait(JobKind::Gc, waits_for);
+        let restore = self
+            .node
+            .ring()
+            .restoring()
+            .map(|backup| format!("the end of the restore of the backup {backup}"));
+        self.node
+            .scheduler
+            .set_wait(JobKind::Gc, restore.or(waits_for));
     }
 }
 
@@ -89,7 +96,13 @@ impl Actor for GcActor {
     type Context = Context<Self>;
 
     fn started(&mut self, context: &mut Self::Context) {
-        context.run_interval(FOLLOW_INTERVAL, |actor, _| _ = actor.follow());
+        let mut was_restoring = false;
+        context.run_interval(FOLLOW_INTERVAL, move |actor, _| {
+            let is_restoring = actor.follow().restoring().is_some();
+            if std::mem::replace(&mut was_restoring, is_restoring) || is_restoring {
+                actor.report_wait();
+            }
+        });
     }
 }
 
@@ -104,7 +117,7 @@ impl Handler<ExchangeEnded> for GcActor {
 
     fn handle(&mut self, ended: ExchangeEnded, _: &mut Self::Context) {
         let ring = self.follow();
-        if self.node.is_paused(JobKind::Gc) {
+        if self.node.is_paused(JobKind::Gc) || ring.restoring().is_some() {
             return;
         }
         if let Some(round) =
@@ -157,7 +170,7 @@ impl NodeContext {
     /// Purges tombstones and superseded write ids, unless their records have changed since the scrub. While GC is
     /// paused nothing is purged, and a later pass of the scrub finds the same records again.
     async fn purge(self: Arc<Self>, keys: Vec<StoredKey>) {
-        if keys.is_empty() {
+        if keys.is_empty() || self.ring().restoring().is_some() {
             return;
         }
         let admitted = tokio::time::timeout(ADMISSION_TIMEOUT, self.scheduler.admit(JobKind::Gc));

@@ -66,6 +66,13 @@ impl NodeContext {
             records,
         }: SliceWrite,
     ) -> Result<SliceWritten, RequestError> {
+        if self.ring().restoring().is_none() {
+            let cause = "it takes raw records only during a restore".to_owned();
+            return Err(RequestError::NotServing {
+                node: self.node,
+                cause,
+            });
+        }
         let slice = self.own_slice(partition, n, Placement::owners)?;
         let disk = self.store.upgrade().and_then(|store| store.disk_usage());
         if let Some(disk) = DiskUsage::reaches(disk, DiskPressure::Low) {

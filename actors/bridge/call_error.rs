@@ -54,10 +54,7 @@ impl CallError {
                 return RequestError::CallTooLarge { len, limit };
             }
             Self::Unreachable { peer } | Self::TimedOut { peer, .. } => (peer, self.to_string()),
-            Self::Malformed(error) => {
-                let (kind, cause) = (error.kind.0, error.cause);
-                return RequestError::Malformed { kind, cause };
-            }
+            Self::Malformed(error) => return RequestError::bad_reply(error),
         };
         RequestError::NotServing { node, cause }
     }

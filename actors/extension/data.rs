@@ -202,8 +202,5 @@ impl Data {
 
 /// Converts a decoding error into a request error: the reply of another node may be malformed.
 fn decoded<T>(reply: Result<T, DecodeError>) -> Result<T, RequestError> {
-    reply.map_err(|error| RequestError::Malformed {
-        kind: error.kind.0,
-        cause: error.cause,
-    })
+    reply.map_err(RequestError::bad_reply)
 }

@@ -140,10 +140,7 @@ impl Gateway {
             .services
             .handle_client(caller, M::KIND, encode(message), timeout_ms, true)
             .await?;
-        decode(M::KIND, &reply).map_err(|error| RequestError::Malformed {
-            kind: M::KIND.0,
-            cause: error.cause,
-        })
+        decode(M::KIND, &reply).map_err(RequestError::bad_reply)
     }
 
     /// Sends a request that nodes answer for each other, such as `Status`, to any node.

@@ -16,6 +16,7 @@ use crate::server::AuthStats;
 #[derive(Clone, Debug)]
 pub struct Vitals {
     pub view: View,
+    pub is_restoring: bool,
     pub store: StoreStats,
     /// The node has every write that the other owners had this long ago; the uptime until anti-entropy proves that.
     pub proof_age: Duration,
@@ -38,6 +39,7 @@ impl Vitals {
         let shards = &services.shards;
         Self {
             view: shards.ring.read().layout().view(),
+            is_restoring: shards.ring.read().restoring().is_some(),
             store: sources
                 .store
                 .upgrade()

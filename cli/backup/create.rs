@@ -6,7 +6,9 @@ use std::num::NonZeroU64;
 use std::time::{Duration, Instant};
 
 use cartwheel::bucket::Bucket;
+use cartwheel::message::client::MetadataExport;
 use cartwheel::store::SliceId;
+use futures::future::join_all;
 use futures::{StreamExt, stream};
 use time::OffsetDateTime;
 
@@ -72,10 +74,40 @@ pub async fn create(
     // This manifest keeps `prune` away from the segments that the backup reuses or writes.
     repository.save(&mut manifest).await?;
     let totals = read_slices(&nodes, repository, &mut manifest, options.rate).await?;
+    check_buckets(&nodes, &manifest.buckets).await?;
     repository.check_files(&manifest).await?;
     manifest.is_finished = true;
     repository.save(&mut manifest).await?;
     Ok((manifest.summary(), totals))
+}
+
+/// Refuses a backup that has read a bucket while the nodes discarded its records.
+async fn check_buckets(nodes: &Nodes, buckets: &[Bucket]) -> Result<(), Failure> {
+    let exports = join_all(
+        nodes
+            .up
+            .values()
+            .map(|client| client.ask(&MetadataExport {})),
+    )
+    .await;
+    // A node may have failed during the backup, which then went on with the other owners.
+    let newest = exports
+        .into_iter()
+        .max_by_key(|export| export.as_ref().ok().map(|own| own.revision));
+    let current = newest
+        .transpose()?
+        .map(|own| own.buckets)
+        .unwrap_or_default();
+    match buckets
+        .iter()
+        .find(|bucket| current.iter().all(|own| own.id != bucket.id))
+    {
+        Some(gone) => Err(BackupError::BucketGone {
+            bucket: gone.name.clone(),
+        }
+        .into()),
+        None => Ok(()),
+    }
 }
 
 fn check_coverage(nodes: &Nodes, buckets: &[Bucket]) -> Result<(), BackupError> {

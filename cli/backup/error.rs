@@ -72,6 +72,19 @@ pub enum BackupError {
         partition: u16,
         cause: Box<cartwheel_client::Error>,
     },
+    #[error(
+        "{node} differs from the backup in {leaves} Merkle leaves of partition {partition}, so the restore is unfinished: \
+         continue with --resume; if that fails too, a client has written to the cluster, so restore into a new one"
+    )]
+    Differs {
+        node: NodeId,
+        partition: u16,
+        leaves: usize,
+    },
+    #[error(
+        "the bucket {bucket:?} was truncated or deleted during the backup: run the backup again"
+    )]
+    BucketGone { bucket: String },
     #[error("the layout has changed during the restore: continue with --resume when it is stable")]
     LayoutChanged,
 }

@@ -16,6 +16,8 @@ pub struct Totals {
     /// The bytes of one copy of the records that were moved.
     pub bytes: u64,
     pub records: u64,
+    /// The records that a restore did not write, since an interrupted restore had written them.
+    pub skipped_records: u64,
     /// The bytes of the segments that a backup shares with earlier backups.
     pub reused_bytes: u64,
 }
@@ -24,6 +26,7 @@ impl AddAssign for Totals {
     fn add_assign(&mut self, other: Self) {
         self.bytes += other.bytes;
         self.records += other.records;
+        self.skipped_records += other.skipped_records;
         self.reused_bytes += other.reused_bytes;
     }
 }

@@ -1,5 +1,6 @@
 //! A restore, from the checks of backup and cluster to the end of the restore in the cluster metadata.
 
+use std::cell::RefCell;
 use std::num::NonZeroU64;
 use std::time::{Duration, Instant};
 
@@ -110,7 +111,7 @@ async fn check_empty(nodes: &Nodes, buckets: &[Bucket]) -> Result<(), Failure> {
         .await
 }
 
-/// Creates the buckets and users, and waits until every node knows the buckets and has paused tombstone GC.
+/// Creates the buckets and users, and waits until every node knows of the restore.
 async fn begin(target: &Target, nodes: &Nodes, manifest: &Manifest) -> Result<(), Failure> {
     let begin = RestoreBegin {
         backup: manifest.id.clone(),
@@ -131,6 +132,7 @@ async fn begin(target: &Target, nodes: &Nodes, manifest: &Manifest) -> Result<()
     Ok(())
 }
 
+/// Writes the records, and then compares what each owner has stored with the backup.
 async fn write_segments(
     nodes: &Nodes,
     repository: &Repository,
@@ -143,6 +145,7 @@ async fn write_segments(
         repository,
         manifest,
         meter,
+        expected: RefCell::default(),
     };
     let writes = manifest
         .segments()
@@ -155,5 +158,13 @@ async fn write_segments(
         totals += own;
         writer.meter.step();
     }
+    let comparisons = nodes
+        .slices(&manifest.buckets)
+        .into_iter()
+        .map(|slice| writer.compare(slice));
+    stream::iter(comparisons)
+        .buffer_unordered(CHECKS_AT_ONCE)
+        .try_collect::<()>()
+        .await?;
     Ok(totals)
 }

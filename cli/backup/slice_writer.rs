@@ -1,11 +1,13 @@
 //! The restore of one segment: its current records go to every owner in the new cluster.
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use cartwheel::merkle::leaf_of;
+use cartwheel::merkle::{Fingerprint, LEAVES, Sum, leaf_of};
 use cartwheel::message::Message;
-use cartwheel::message::client::{ErrorKind, RecordMerge, RequestError, SliceWrite};
+use cartwheel::message::client::{ErrorKind, RecordMerge, RequestError, SliceLeaves, SliceWrite};
 use cartwheel::store::{SliceId, StoredKey};
 use cartwheel::transfer::Page;
 use cartwheel::version::Record;
@@ -30,21 +32,25 @@ pub struct SliceWriter<'a> {
     pub repository: &'a Repository,
     pub manifest: &'a Manifest,
     pub meter: Meter,
+    /// The sums of the backup's records, by the Merkle leaves of the new cluster.
+    pub expected: RefCell<BTreeMap<SliceId, Vec<Sum>>>,
 }
 
 impl SliceWriter<'_> {
     pub async fn write(&self, slice: SliceId, segment: &Segment) -> Result<Totals, BackupError> {
         let packed = self.repository.read_segment(segment).await?;
         let bits = self.manifest.partition_bits;
-        if segment.is_all_current()
-            && bits == self.nodes.partition_bits()
-            && packed.len() <= PACKED_LEN_MAX
-        {
-            return self.write_packed(slice, packed).await;
-        }
         let records = Page::unpack(&packed, slice, bits);
         let mut records = records.map_err(|cause| self.repository.damaged(&segment.file, cause))?;
         records.retain(|(key, _)| segment.current.contains(leaf_of(key.hash(), bits)));
+        if packed.len() <= PACKED_LEN_MAX {
+            records
+                .iter()
+                .for_each(|(key, record)| self.expect(key, record));
+            if segment.is_all_current() && bits == self.nodes.partition_bits() {
+                return self.write_packed(slice, packed).await;
+            }
+        }
         let mut totals = Totals::default();
         // The records are in the order of their hashes, so the records of a new partition are adjacent.
         for records in
@@ -57,6 +63,55 @@ impl SliceWriter<'_> {
             };
         }
         Ok(totals)
+    }
+
+    fn expect(&self, key: &StoredKey, record: &Bytes) {
+        let mut expected = self.expected.borrow_mut();
+        let sums = expected
+            .entry(self.slice_of(key))
+            .or_insert_with(|| vec![Sum::default(); LEAVES.into()]);
+        // A record without a digest is refused by its owners.
+        if let Some(digest) = Record::digest_unchecked(record) {
+            sums[usize::from(leaf_of(key.hash(), self.nodes.partition_bits()))]
+                .add(Fingerprint::of(key.hash(), digest));
+        }
+    }
+
+    /// Checks that every owner of a slice has exactly the records of the backup.
+    pub async fn compare(&self, slice: SliceId) -> Result<(), BackupError> {
+        let expected = self
+            .expected
+            .borrow_mut()
+            .remove(&slice)
+            .unwrap_or_else(|| vec![Sum::default(); LEAVES.into()]);
+        let (partition, n, began) = (slice.partition.0, slice.n, Instant::now());
+        loop {
+            let replies = self
+                .ask_owners(slice, &SliceLeaves { partition, n })
+                .await?;
+            // A node that has crashed computes its sums again.
+            if replies.iter().any(|reply| reply.sums.contains(&None))
+                && began.elapsed() < RETRY_TIMEOUT
+            {
+                tokio::time::sleep(RETRY_PAUSE).await;
+                continue;
+            }
+            for ((node, _), reply) in self.nodes.owners_up(slice).zip(replies) {
+                let leaves = expected
+                    .iter()
+                    .enumerate()
+                    .filter(|(leaf, sum)| reply.sums.get(*leaf) != Some(&Some(sum.short())))
+                    .count();
+                if leaves > 0 {
+                    return Err(BackupError::Differs {
+                        node,
+                        partition,
+                        leaves,
+                    });
+                }
+            }
+            return Ok(());
+        }
     }
 
     /// The slice of a key in the new cluster, which may have another number of partitions.
@@ -82,12 +137,15 @@ impl SliceWriter<'_> {
                 },
             )
             .await?;
-        let records = replies
-            .first()
-            .map_or(0, |own| u64::from(own.stored) + u64::from(own.skipped));
+        // An owner also skips the records that anti-entropy has just brought from a faster owner.
+        let first = replies
+            .into_iter()
+            .max_by_key(|own| own.stored)
+            .unwrap_or_default();
         Ok(Totals {
             bytes,
-            records,
+            records: first.stored.into(),
+            skipped_records: first.skipped.into(),
             ..Totals::default()
         })
     }
@@ -109,6 +167,7 @@ impl SliceWriter<'_> {
                 .iter()
                 .find(|bucket| bucket.id == key.bucket());
             let bucket = bucket.ok_or_else(|| damaged(&"a record has an unknown bucket"))?;
+            let mut merged = Record::new();
             for part in Record::decode(record)
                 .map_err(|cause| damaged(&cause))?
                 .split()
@@ -120,7 +179,9 @@ impl SliceWriter<'_> {
                 };
                 self.meter.pace(merge.record.len()).await;
                 self.ask_owners(slice, &merge).await?;
+                merged.merge(&part, bucket.conflict);
             }
+            self.expect(key, &merged.encode());
             totals.records += 1;
             totals.bytes += record.len() as u64;
         }

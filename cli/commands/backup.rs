@@ -104,9 +104,11 @@ impl Report {
         );
         let reused = (totals.reused_bytes > 0)
             .then(|| format!(", and reused {}", size(totals.reused_bytes)));
+        let skipped = (totals.skipped_records > 0)
+            .then(|| format!("; {} more were stored already", totals.skipped_records));
         output::wrapped(&format!(
             "Backup {backup} ({state}): {verb} {records}, {bytes}, in {seconds:.1} s ({rate:.1} MB/s){}.",
-            reused.unwrap_or_default()
+            reused.or(skipped).unwrap_or_default()
         ))
     }
 }

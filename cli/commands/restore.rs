@@ -14,8 +14,9 @@ use crate::output::{self, Format};
 
 /// Restore a backup into a new, empty cluster of any size
 ///
-/// Create the cluster with `cartwheel cluster init`, start all its nodes, and keep clients away until the restore has
-/// ended. Every file of the backup is verified before anything is written.
+/// Create the cluster with `cartwheel cluster init`, start all its nodes, and keep clients away. Every file of the backup
+/// is verified before anything is written. The cluster refuses requests for data until every owner has been compared
+/// with the backup.
 #[derive(Debug, Args)]
 pub struct Restore {
     /// A directory, or s3://BUCKET/PREFIX

@@ -98,6 +98,11 @@ impl NodePage<'_> {
             "1 while a layout change is in progress.",
             view.phase != Phase::Stable,
         );
+        self.flag(
+            "restoring",
+            "1 while a restore is unfinished, and requests for data are refused.",
+            vitals.is_restoring,
+        );
         let help = "Anti-entropy has proven that the node has every write that the other owners had this long ago.";
         self.gauge(
             "repair_proof_age_seconds",

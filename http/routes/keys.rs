@@ -84,13 +84,7 @@ pub async fn fetch(call: &Call<'_>, get: Get, timeout_ms: u32) -> Result<(Got, b
         .request(&call.caller, KeyRequest::Get(get), false, timeout_ms)
         .await
     {
-        Ok(reply) => Ok((
-            reply.into_got().map_err(|error| RequestError::Malformed {
-                kind: Get::KIND.0,
-                cause: error.cause,
-            })?,
-            false,
-        )),
+        Ok(reply) => Ok((reply.into_got().map_err(RequestError::bad_reply)?, false)),
         Err(RequestError::RecordTooLarge {
             values, context, ..
         }) => Ok((

@@ -197,7 +197,7 @@ pub async fn write(
         KeyRequest::Delete(_) => reply.into_deleted().map(|done| done.context),
         _ => reply.into_put().map(|done| done.context),
     };
-    let context = context.map_err(|error| Problem::bad_request(error.to_string()).in_doubt())?;
+    let context = context.map_err(|error| Problem::from(RequestError::bad_reply(error)))?;
     Ok(acknowledged(&context))
 }
 

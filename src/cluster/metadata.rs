@@ -125,6 +125,7 @@ impl Ring {
         change: BucketEdit,
         entropy: &mut dyn Entropy,
     ) -> Result<Option<Epoch>, RequestError> {
+        self.check_not_restoring()?;
         let (epoch, bad) = (&self.layout.state().epoch, |cause: String| {
             RequestError::BadBucket { cause }
         });

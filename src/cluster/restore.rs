@@ -3,9 +3,7 @@
 use crate::bucket::{Bucket, is_plain_name};
 use crate::layout::{Epoch, Metadata};
 use crate::limits::{BUCKETS_MAX, N_MAX};
-use crate::message::client::{
-    ExportedMetadata, JobChange, JobKind, JobsChange, RequestError, RestoreBegin,
-};
+use crate::message::client::{ExportedMetadata, RequestError, RestoreBegin};
 use crate::ring::Ring;
 
 impl Ring {
@@ -16,17 +14,27 @@ impl Ring {
             buckets: self.buckets().map(|bucket| Bucket::clone(bucket)).collect(),
             users: metadata.users.export(),
             restoring: metadata.restoring.clone(),
+            deleted: metadata.deleted.clone(),
         }
     }
 
-    /// Whether a restore has begun and not ended.
-    pub fn is_restoring(&self) -> bool {
-        self.layout.state().epoch.metadata.restoring.is_some()
+    /// The id of the backup whose restore has begun and not ended.
+    ///
+    /// Meanwhile the job `gc` waits: it could close an origin of the backup, whose later records would be discarded.
+    pub fn restoring(&self) -> Option<&String> {
+        self.layout.state().epoch.metadata.restoring.as_ref()
+    }
+
+    /// Refuses a request for data during a restore, when a key may lack its values.
+    pub fn check_not_restoring(&self) -> Result<(), RequestError> {
+        self.restoring().map_or(Ok(()), |backup| {
+            Err(RequestError::Restoring {
+                backup: backup.clone(),
+            })
+        })
     }
 
     /// The layout with the buckets and users of a backup; `None` if the layout has them already.
-    ///
-    /// Tombstone GC is paused: it could close an origin of the backup, whose later records would then be discarded.
     pub fn with_restore(&self, begin: &RestoreBegin) -> Result<Option<Epoch>, RequestError> {
         let epoch = &self.layout.state().epoch;
         let mut next = epoch.metadata.clone();
@@ -72,7 +80,7 @@ impl Ring {
         }
         next.users
             .import(&begin.users, next.revision.saturating_add(1))?;
-        change_gc(&mut next, JobChange::Pause);
+
         Ok((next != epoch.metadata).then(|| epoch.revised(|metadata| *metadata = next)))
     }
 
@@ -81,7 +89,6 @@ impl Ring {
         let epoch = &self.layout.state().epoch;
         let end = |metadata: &mut Metadata| {
             (metadata.restoring, metadata.was_restored) = (None, true);
-            change_gc(metadata, JobChange::Resume);
         };
         (epoch.metadata.restoring.as_deref() == Some(backup)).then(|| epoch.revised(end))
     }
@@ -105,15 +112,6 @@ impl Ring {
         }
         Ok(true)
     }
-}
-
-fn change_gc(metadata: &mut Metadata, change: JobChange) {
-    let kind = JobKind::Gc;
-    metadata.jobs = metadata.jobs.changed(JobsChange {
-        kind,
-        change,
-        request: 0,
-    });
 }
 
 #[cfg(test)]
@@ -161,17 +159,22 @@ mod tests {
     }
 
     #[test]
-    fn a_restore_keeps_bucket_ids_and_existing_users_and_pauses_gc_until_it_ends() {
+    fn a_restore_keeps_bucket_ids_and_existing_users_and_refuses_requests_until_it_ends() {
         let new = new_cluster();
         let ring = after(&new, new.with_restore(&begin("one", 7)).unwrap());
         assert_eq!(ring.bucket("carts").unwrap().id, BucketId(7));
         assert_eq!(ring.users().get("admin"), new.users().get("admin"));
         assert!(ring.users().get("shop").unwrap().password.is_some());
-        assert!(ring.job_settings().of(JobKind::Gc).is_paused);
+        assert_eq!(
+            ring.check_not_restoring(),
+            Err(RequestError::Restoring {
+                backup: "one".to_owned()
+            })
+        );
         assert_eq!(ring.with_restore(&begin("one", 7)), Ok(None));
         assert_eq!(ring.without_restore("other"), None);
         let ring = after(&ring, ring.without_restore("one"));
-        assert!(!ring.is_restoring() && !ring.job_settings().of(JobKind::Gc).is_paused);
+        assert_eq!(ring.check_not_restoring(), Ok(()));
     }
 
     #[test]

@@ -109,6 +109,7 @@ impl<C> Coordinator<C> {
         wall: WallTime,
     ) -> Result<Plan, RequestError> {
         let key_request = &request.key_request;
+        self.ring.check_not_restoring()?;
         let mut target = self.ring.locate(key_request.bucket(), key_request.key())?;
         let full = self.operations.len() >= OPERATIONS_MAX
             || self.held + key_request.len() > OPERATION_BYTES_MAX;

@@ -18,6 +18,8 @@ pub enum Cause {
         /// The names of the buckets with unavailable keys.
         buckets: Vec<String>,
     },
+    /// A restore has begun and not ended, so the cluster refuses requests for data.
+    Restoring { backup: String },
     /// Too few members are up to change the layout or the metadata.
     NoMajority { up: usize, required: usize },
     /// A node with data does not reply.
@@ -73,6 +75,9 @@ impl Cause {
             Self::NoMajority { up, required } => format!(
                 "layout, buckets and users can't change: {required} members are a majority, and {up} are up"
             ),
+            Self::Restoring { backup } => {
+                format!("the restore of the backup {backup} is unfinished")
+            }
             Self::Down { node } => format!("{node} is down"),
             Self::Unreachable { node, from } => {
                 let from: Vec<String> = from.iter().map(NodeId::to_string).collect();
@@ -123,6 +128,9 @@ impl Cause {
         match self {
             Self::NoQuorum { .. } => {
                 "Fix the other causes: requests for these keys fail, or miss stored values."
+            }
+            Self::Restoring { .. } => {
+                "Wait for `cartwheel restore`. If it has stopped, run it again with --resume."
             }
             Self::NoMajority { .. } => {
                 "Start the members. If they are permanently lost, see `cartwheel cluster commit --help`."

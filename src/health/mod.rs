@@ -46,6 +46,12 @@ pub struct Health {
 impl Health {
     pub fn of(seen: &Observations<'_>) -> Self {
         let mut causes = availability::causes(seen);
+        causes.extend(
+            seen.cluster
+                .restoring
+                .clone()
+                .map(|backup| Cause::Restoring { backup }),
+        );
         let is_available = causes.is_empty();
         causes.extend(diagnosis::causes(seen));
         let verdict = if !is_available {

@@ -36,6 +36,7 @@ impl World {
                 moving: 0,
                 waits_for: Vec::new(),
                 paused_jobs: Vec::new(),
+                restoring: None,
                 draining: Vec::new(),
                 members: (1..=nodes).map(member).collect(),
             },

@@ -34,6 +34,7 @@ pub struct ScanPage {
 
 impl ScanPage {
     pub fn begin(ring: Arc<Ring>, scan: Scan) -> Result<Self, RequestError> {
+        ring.check_not_restoring()?;
         let bucket = Arc::clone(ring.bucket(&scan.bucket)?);
         if !bucket.ordered {
             return Err(RequestError::NotOrdered { name: scan.bucket });

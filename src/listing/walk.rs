@@ -70,6 +70,7 @@ impl Listing {
         now: Moment,
         wait: Duration,
     ) -> Result<Self, RequestError> {
+        ring.check_not_restoring()?;
         let bucket = Arc::clone(ring.bucket(&list.bucket)?);
         let partitions = 1_u32 << ring.layout().partition_bits();
         let cursor = Cursor::parse(&list.cursor, bucket.id, bucket.n, partitions)?;

@@ -331,15 +331,16 @@ impl Policy {
             Found::Nothing => None,
             Found::Record(record) => Some(record),
         };
-        let existing = before.as_ref().map_or_else(
-            || Ok(Record::new()),
-            |record| Record::decode_unchecked(record).map_err(undecodable),
-        );
+        // A record that was encoded wrongly has a valid checksum. It is left unchanged, for the scrub to report.
+        let Ok(existing) = before
+            .as_ref()
+            .map_or_else(|| Ok(Record::new()), Record::decode_unchecked)
+        else {
+            return Decision::Reply(command.failure(ReplicaError::Corrupt));
+        };
         let ours = Processed::of(command, clocks);
-        let written = existing.and_then(|existing| {
-            let write = without_taken(write, &existing, &ours);
-            self.written_by(command, &write, existing, &ours)
-        });
+        let taken = without_taken(write, &existing, &ours);
+        let written = self.written_by(command, &taken, existing, &ours);
         match written {
             Ok((mut written, repeated)) => {
                 self.settle(command, before.as_ref(), &mut written, &ours);
@@ -474,11 +475,4 @@ fn without_taken<'a>(
         false => write.context.history.forget(&taken),
     }
     Cow::Owned(write)
-}
-
-/// Refuses a write to a record whose checksum matches but whose body does not decode. Such a record was encoded
-/// wrongly, and is left unchanged for the scrub to report.
-fn undecodable(error: RecordError) -> RequestError {
-    let cause = error.to_string();
-    RequestError::Malformed { kind: 0, cause }
 }

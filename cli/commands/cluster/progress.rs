@@ -132,6 +132,7 @@ pub(super) mod tests {
             moving: 12,
             waits_for: Vec::new(),
             paused_jobs: Vec::new(),
+            restoring: None,
             draining: draining.iter().copied().map(NodeId).collect(),
             members: vec![member(1, true), member(2, false)],
         }

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Grant, PasswordHash};
 use crate::bucket::Bucket;
+use crate::key::BucketId;
 
 /// Requests the cluster metadata as one node knows it, with the password hashes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -18,6 +19,8 @@ pub struct ExportedMetadata {
     pub users: Vec<ExportedUser>,
     /// The id of the backup whose restore has begun and not ended.
     pub restoring: Option<String>,
+    /// The ids of the buckets that were most recently deleted or truncated.
+    pub deleted: Vec<BucketId>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,7 +31,8 @@ pub struct ExportedUser {
     pub grants: Vec<Grant>,
 }
 
-/// Creates the buckets and users of a backup, and pauses the job `gc`, in one metadata revision.
+/// Creates the buckets and users of a backup, in one metadata revision. Until the end of the restore, the cluster refuses
+/// requests for data, and the job `gc` waits.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RestoreBegin {
     /// The id of the backup.
@@ -38,7 +42,7 @@ pub struct RestoreBegin {
     pub users: Vec<ExportedUser>,
 }
 
-/// Ends the restore of a backup, and resumes the job `gc`.
+/// Ends the restore of a backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RestoreEnd {
     /// The id of the backup.

@@ -72,6 +72,8 @@ pub struct ClusterDescription {
     pub members: Vec<ClusterMember>,
     /// The background jobs that an operator has paused.
     pub paused_jobs: Vec<JobKind>,
+    /// The id of the backup whose restore has begun and not ended.
+    pub restoring: Option<String>,
 }
 
 /// One node of a cluster.

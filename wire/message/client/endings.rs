@@ -13,7 +13,7 @@ impl RequestError {
     /// Whether a client's request of this kind can end with this error. Few errors fail a whole batch. An item of a
     /// batch can fail with the errors of a single request, or with `AnswerTooLarge`.
     pub fn can_end(&self, kind: Kind) -> bool {
-        // `RestoreBegin` creates buckets and users. `RestoreEnd` changes the settings of a job.
+        // `RestoreBegin` creates buckets and users. `RestoreEnd` changes a setting, as `JobsChange` does.
         match kind {
             RestoreBegin::KIND => self.ends(BucketCreate::KIND) || self.ends(UserChange::KIND),
             RestoreEnd::KIND => self.ends(JobsChange::KIND),
@@ -42,6 +42,9 @@ impl RequestError {
                     || matches!(kind, BucketChange::KIND | SliceWrite::KIND)
             }
             Self::KeyLength { .. } => names_a_key(kind),
+            Self::Restoring { .. } => {
+                writes(kind) || lists(kind) || matches!(kind, Get::KIND | BucketChange::KIND)
+            }
             Self::BadQuorum { .. }
             | Self::BadContext(_)
             | Self::WrongType { .. }
@@ -87,6 +90,7 @@ impl RequestError {
             | Self::SettingDiffers(_)
             | Self::TooManyConnections { .. }
             | Self::CallTooLarge { .. }
+            | Self::BadReply { .. }
             | Self::CallLost { .. } => false,
         }
     }

@@ -342,6 +342,16 @@ pub enum RequestError {
         "the key or the write has an expiry, and this node has no verified time: start a majority of the members, and correct their clocks"
     )]
     TimeUnverified,
+    /// The cluster serves no data and changes no bucket until its restore has ended.
+    #[error(
+        "the restore of the backup {backup} is unfinished: wait for it, or continue it with `cartwheel restore --resume`"
+    )]
+    Restoring { backup: String },
+    /// The reply of another node does not decode. The request is not at fault, and may have been applied.
+    #[error(
+        "a node has sent a reply that does not decode ({cause}): check that all nodes run the same version"
+    )]
+    BadReply { cause: String },
     /// An error of a newer node, whose details this version can't decode.
     #[error("{message}")]
     Other { kind: ErrorKind, message: String },
@@ -355,6 +365,11 @@ fn buckets(name: &str) -> String {
 }
 
 impl RequestError {
+    /// `BadReply` for the decoding error of a reply.
+    pub fn bad_reply(error: crate::message::DecodeError) -> Self {
+        Self::BadReply { cause: error.cause }
+    }
+
     /// `Overloaded` with the default wait before a retry.
     pub fn overloaded() -> Self {
         Self::Overloaded {

@@ -27,7 +27,9 @@ pub enum ErrorKind {
 impl RequestError {
     pub fn kind(&self) -> ErrorKind {
         match self {
-            Self::Overloaded { .. } | Self::NotCaughtUp { .. } => ErrorKind::Retry,
+            Self::Overloaded { .. } | Self::NotCaughtUp { .. } | Self::Restoring { .. } => {
+                ErrorKind::Retry
+            }
             Self::TooManyConnections { .. }
             | Self::DiskFull { .. }
             | Self::ClockOff { .. }
@@ -43,6 +45,7 @@ impl RequestError {
             | Self::Restarted { .. }
             | Self::LayoutUndecided { .. }
             | Self::IncrementInDoubt
+            | Self::BadReply { .. }
             | Self::CallLost { .. } => ErrorKind::OutcomeUnknown,
             Self::UnknownKind { .. }
             | Self::Malformed { .. }

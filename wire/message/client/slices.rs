@@ -42,7 +42,7 @@ pub struct SliceSums {
     pub sums: Vec<Option<u64>>,
 }
 
-/// Adds records to one owner of a slice, durably. A key that the owner has, or has deleted, stays unchanged.
+/// Adds records to one owner of a slice, durably, during a restore. A key that the owner has, or has deleted, stays unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SliceWrite {
     pub partition: u16,
