@@ -14,17 +14,18 @@ use crate::problem::Problem;
 
 pub type Response = hyper::Response<Full<Bytes>>;
 
-const BUDGET_BYTES: usize = 256 * 1024 * 1024;
-
 /// A body up to this length is not counted: the limit of connections bounds the memory of such bodies.
 const UNCOUNTED_LEN: usize = 64 * 1024;
 
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
-pub struct BodyBudget(Arc<Semaphore>);
+pub struct BodyBudget {
+    free: Arc<Semaphore>,
+    bytes: u32,
+}
 
 /// Bytes that count against the budget until their last reference is dropped.
-struct Counted(Bytes, #[allow(dead_code)] OwnedSemaphorePermit);
+struct Counted(Bytes, #[allow(dead_code)] Vec<OwnedSemaphorePermit>);
 
 impl AsRef<[u8]> for Counted {
     fn as_ref(&self) -> &[u8] {
@@ -32,14 +33,15 @@ impl AsRef<[u8]> for Counted {
     }
 }
 
-impl Default for BodyBudget {
-    fn default() -> Self {
-        Self(Arc::new(Semaphore::new(BUDGET_BYTES)))
-    }
-}
-
 impl BodyBudget {
-    /// Reads a body of at most `limit` bytes. Only bytes that have arrived count against the budget.
+    pub fn new(bytes: u32) -> Self {
+        Self {
+            free: Arc::new(Semaphore::new(bytes as usize)),
+            bytes,
+        }
+    }
+
+    /// Reads a body of at most `limit` bytes. Its bytes count against the budget from their arrival until they are dropped.
     pub async fn read(&self, body: Incoming, limit: usize) -> Result<Bytes, Problem> {
         let timed_out = || {
             Problem::new(
@@ -77,29 +79,36 @@ impl BodyBudget {
             }
             if len > bytes.capacity() {
                 let capacity = len.max(2 * bytes.capacity()).min(limit);
-                permits.push(self.reserve(capacity - bytes.capacity())?);
+                permits.extend(self.reserve(capacity - bytes.capacity())?);
                 bytes.reserve_exact(capacity - bytes.len());
             }
             // Copy at once: even a frame of one byte keeps a whole read buffer alive.
             bytes.extend_from_slice(data);
         }
-        Ok(bytes.into_boxed_slice().into())
+        Ok(counted(bytes.into_boxed_slice().into(), permits))
     }
 
     /// Counts the body of a response until the client has read it.
     pub fn hold(&self, body: Bytes) -> Result<Bytes, RequestError> {
-        Ok(match self.reserve(body.len())? {
-            Some(permit) => Bytes::from_owner(Counted(body, permit)),
-            None => body,
-        })
+        let permit = self.reserve(body.len())?;
+        Ok(counted(body, permit.into_iter().collect()))
     }
 
     fn reserve(&self, len: usize) -> Result<Option<OwnedSemaphorePermit>, RequestError> {
-        let reserve = || Arc::clone(&self.0).try_acquire_many_owned(len.min(BUDGET_BYTES) as u32);
+        let reserve =
+            || Arc::clone(&self.free).try_acquire_many_owned(len.min(self.bytes as usize) as u32);
         (len > UNCOUNTED_LEN)
             .then(reserve)
             .transpose()
             .map_err(|_| RequestError::overloaded())
+    }
+}
+
+fn counted(body: Bytes, permits: Vec<OwnedSemaphorePermit>) -> Bytes {
+    if permits.is_empty() {
+        body
+    } else {
+        Bytes::from_owner(Counted(body, permits))
     }
 }
 

@@ -8,6 +8,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use cartwheel::admission::{Admitted, ConnectionLimits, Connections, Notices};
+use cartwheel::config::MemoryParts;
 use cartwheel::config::{Config, host_of, listed};
 use cartwheel_actors::Gateway;
 use cartwheel_actors::runtime::tls::Tls;
@@ -45,14 +46,24 @@ impl HttpServer {
     }
 
     /// Listens on `listen.http`; `None` if HTTP is off. The node is not ready until [`serve`](Self::serve).
-    pub fn start(config: &Config, tls: Option<Arc<Tls>>) -> Result<Option<Self>, ListenError> {
+    pub fn start(
+        config: &Config,
+        memory: MemoryParts,
+        tls: Option<Arc<Tls>>,
+    ) -> Result<Option<Self>, ListenError> {
         let start = |address: String| {
-            Self::listen(&address, config, tls).map_err(|cause| ListenError { address, cause })
+            Self::listen(&address, config, memory, tls)
+                .map_err(|cause| ListenError { address, cause })
         };
         config.http_address().map(start).transpose()
     }
 
-    fn listen(address: &str, config: &Config, tls: Option<Arc<Tls>>) -> io::Result<Self> {
+    fn listen(
+        address: &str,
+        config: &Config,
+        memory: MemoryParts,
+        tls: Option<Arc<Tls>>,
+    ) -> io::Result<Self> {
         let listener = std::net::TcpListener::bind(address)?;
         listener.set_nonblocking(true)?;
         let own = [
@@ -82,7 +93,7 @@ impl HttpServer {
                 tls,
                 gateway,
                 hosts,
-                bodies: BodyBudget::default(),
+                bodies: BodyBudget::new(memory.http_bodies()),
                 surveys: Surveys::default(),
             };
             tokio::select! {

@@ -162,7 +162,7 @@ impl Serve {
         let mut options = options(config, memory, extensions, store, bootstrap, &stopping);
         options.runtime.tls = tls;
         let shards = Arc::clone(&options.runtime.shards);
-        let reason = until_stopped(options, &mut stopping, format).await;
+        let reason = until_stopped(options, memory, &mut stopping, format).await;
         // Stop the shards even after a failed start: they hold references to the store, which is closed next.
         shards.stop();
         ended(id.to_string(), reason?)
@@ -172,12 +172,13 @@ impl Serve {
 /// Starts the node, prints when it is ready, and waits for a reason to stop, which may arrive during startup.
 async fn until_stopped(
     options: NodeOptions,
+    memory: MemoryParts,
     stopping: &mut Stopping,
     format: Option<Format>,
 ) -> Result<StopReason, Failure> {
     let id = options.config.node.id;
     // Probes are answered while the node starts, which can take as long as its seeds are down.
-    let http = HttpServer::start(&options.config, options.runtime.tls.clone())
+    let http = HttpServer::start(&options.config, memory, options.runtime.tls.clone())
         .map_err(ServeError::from)?;
     let node = tokio::select! {
         biased;

@@ -51,6 +51,13 @@ pub struct MemoryParts {
     pub memtable: u64,
 }
 
+impl MemoryParts {
+    /// The bytes of HTTP bodies in flight: a quarter of the caches, from 16 to 256 MiB.
+    pub fn http_bodies(self) -> u32 {
+        ((self.record_cache + self.block_cache) / 4).clamp(16 * MIB, 256 * MIB) as u32
+    }
+}
+
 /// A memory budget that does not fit this machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MemoryError {
