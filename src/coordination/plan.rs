@@ -221,6 +221,7 @@ impl<C> Coordinator<C> {
         };
         // In last-writer-wins buckets timestamps decide conflicts, so a retry need not be marked as repeated.
         write.repeated = request.repeated && target.bucket.conflict != ConflictRule::Lww;
+        write.time = time;
         write.terms = terms_of(request, &target.bucket, time)?;
         if write.condition().is_some() {
             return Ok(Work::ReadFirst(Box::new(write)));
@@ -260,6 +261,7 @@ impl<C> Coordinator<C> {
             key_exists: false,
             now: wall,
             terms: None,
+            time: WallTime::UNKNOWN,
         })
     }
 
@@ -285,6 +287,7 @@ impl<C> Coordinator<C> {
             key_exists: false,
             now: wall,
             terms: None,
+            time: WallTime::UNKNOWN,
         })
     }
 

@@ -41,7 +41,11 @@ pub(super) fn reply_of<C>(
     let (value_type, now) = (step.common.target.bucket.value_type, step.common.time);
     record.check_time(now)?;
     if record.values_len() > ANSWER_VALUES_LEN_MAX && wanted.element.is_none() {
-        return Err(too_large(record, step));
+        let mut unexpired = record.clone();
+        unexpired.expire(now, step.common.target.bucket.conflict);
+        if unexpired.values_len() > ANSWER_VALUES_LEN_MAX {
+            return Err(too_large(&unexpired, step));
+        }
     }
     // A fallback has only the writes made since the owners went down, so a key or an add missing there may still exist.
     let may_exist = record.history().is_empty() || wanted.element.is_some();

@@ -193,6 +193,8 @@ pub struct ClientWrite {
     pub siblings_max: u32,
     /// True if another owner has a live value, in which case a bucket that refuses conflicts refuses a blind put.
     pub key_exists: bool,
+    /// The verified time, by which values have expired; [`WallTime::UNKNOWN`] if the node has none.
+    pub time: WallTime,
     /// The client's stamp, for last-writer-wins.
     pub issued: Option<Issued>,
     /// The wall clock time, which stamps the write if the client has sent no stamp.

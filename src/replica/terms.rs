@@ -166,7 +166,7 @@ pub(super) fn resolved<'a>(
     let is_new = elements.insert(element);
     let (count, bytes) = (
         elements.len() as u64,
-        (local.values_len() + element.len()) as u64,
+        (local.visible(terms.now).map(Version::len).sum::<usize>() + element.len()) as u64,
     );
     let (elements_max, bytes_max) = (u64::from(write.siblings_max), RECORD_LEN_MAX as u64);
     if is_new && count > elements_max || bytes > bytes_max {

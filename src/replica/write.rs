@@ -71,12 +71,12 @@ pub(super) fn repeat(mut record: Record, write: &ClientWrite, earlier: Earlier) 
 
 /// Applies a write. `mint` is called at most once, and only if the write is accepted.
 pub(super) fn apply(
-    existing: Record,
+    mut existing: Record,
     write: &ClientWrite,
     rule: ConflictRule,
     mint: impl FnOnce() -> Dot,
 ) -> Result<Written, Refusal> {
-    let exists = || write.key_exists || existing.visible(write.now).next().is_some();
+    let exists = || write.key_exists || existing.visible(write.time).next().is_some();
     if rule == ConflictRule::Refuse && write.context.is_empty() && exists() {
         return Err(Refusal::ContextRequired);
     }
@@ -84,7 +84,7 @@ pub(super) fn apply(
         ConflictRule::Lww => stamp_of(write, existing.stamp()),
         ConflictRule::Siblings | ConflictRule::Refuse => Stamp::ZERO,
     };
-    check_limits(&existing, write, rule)?;
+    check_limits(&mut existing, write, rule)?;
     let mut record = existing;
     let losses = record.replace(&write.context, write.request, rule);
     let deletes_siblings = write.value.is_none() && rule != ConflictRule::Lww;
@@ -144,7 +144,11 @@ impl Refusal {
 
 /// Checks the limits of the record after a put, including the new value. Deletes and last-writer-wins puts need no
 /// check: a delete only removes values, and last-writer-wins keeps a single value.
-fn check_limits(existing: &Record, write: &ClientWrite, rule: ConflictRule) -> Result<(), Refusal> {
+fn check_limits(
+    existing: &mut Record,
+    write: &ClientWrite,
+    rule: ConflictRule,
+) -> Result<(), Refusal> {
     if rule == ConflictRule::Lww || write.value.is_none() {
         return Ok(());
     }
@@ -152,6 +156,8 @@ fn check_limits(existing: &Record, write: &ClientWrite, rule: ConflictRule) -> R
     if size_with(existing, write).is_allowed(write) {
         return Ok(());
     }
+    // The job `gc` may be behind, or paused.
+    existing.expire(write.time, rule);
     let mut record = existing.clone();
     record.replace(&write.context, write.request, rule);
     let size = size_with(&record, write);
@@ -304,6 +310,7 @@ mod tests {
             key_exists: false,
             now: WallTime(now),
             terms: None,
+            time: WallTime::UNKNOWN,
         }
     }
 
@@ -333,6 +340,41 @@ mod tests {
             let written = apply(Record::new(), &write, ConflictRule::Siblings, || dot);
             assert_eq!(written.is_ok(), taken);
         }
+    }
+
+    #[test]
+    fn expired_siblings_neither_refuse_a_put_nor_appear_in_its_refusal() {
+        let at = |request, time, expires_ms| ClientWrite {
+            siblings_max: 2,
+            time: WallTime(time),
+            terms: Some(Box::new(super::super::Terms {
+                expires_ms,
+                ..Default::default()
+            })),
+            ..put(request, time, Context::default())
+        };
+        let short = beside_siblings(Record::new(), &at(1, 10, 50), dot(1)).record;
+        let full = beside_siblings(short, &at(2, 10, 0), dot(2)).record;
+        assert!(
+            apply(full.clone(), &at(3, 49, 0), ConflictRule::Siblings, || dot(
+                3
+            ))
+            .is_err()
+        );
+        assert_eq!(
+            beside_siblings(full.clone(), &at(3, 50, 0), dot(3))
+                .record
+                .siblings(),
+            2
+        );
+        let one_too_many = ClientWrite {
+            siblings_max: 1,
+            ..at(3, 50, 0)
+        };
+        let refusal = apply(full, &one_too_many, ConflictRule::Siblings, || dot(3));
+        assert!(
+            matches!(refusal, Err(Refusal::TooMany { existing, .. }) if existing.siblings() == 1)
+        );
     }
 
     fn dot(counter: u64) -> Dot {

@@ -122,6 +122,7 @@ impl Owners {
             key_exists: false,
             now: WallTime(0),
             terms: None,
+            time: WallTime::UNKNOWN,
         };
         self.owners[at].execute(&key(number), Action::Write(Box::new(write)));
     }

@@ -51,6 +51,7 @@ impl World {
                 key_exists: false,
                 now: WallTime(0),
                 terms: None,
+                time: WallTime::UNKNOWN,
             };
             let command = command(key, Action::Write(Box::new(write)));
             let random = &mut self.random;

@@ -37,6 +37,7 @@ fn put_with(world: &mut World, request: u128, context: Context) -> Context {
         key_exists: false,
         now: WallTime(0),
         terms: None,
+        time: WallTime::UNKNOWN,
     };
     match &world.execute(&key(b"cart"), Action::Write(Box::new(write)))[..] {
         [ReplicaReply::Prepared(prepared), ..] => prepared.context.clone(),
