@@ -56,6 +56,7 @@ fn answers(criterion: &mut Criterion) {
     let value = Sibling {
         value: put(1).value,
         attributes: None,
+        expires_ms: None,
     };
     let got = Got {
         values: vec![value],

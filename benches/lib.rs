@@ -114,6 +114,7 @@ pub fn put(number: u32) -> Put {
         ttl_ms: None,
         condition: None,
         update: None,
+        expires_ms: None,
     }
 }
 

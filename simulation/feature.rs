@@ -119,9 +119,16 @@ impl Features {
             .chain([Recovery])
             .collect();
         let has_bad_disks = dice.below(100) < 45;
-        let faults = FaultKind::ALL
-            .into_iter()
-            .filter(|kind| dice.one_in(2) && (has_bad_disks || !kind.destroys()));
+        // Among many faults most requests fail, and an unknown outcome excuses much. A stalled request is a fault of its own.
+        let rarity = *dice.pick(&[2, 2, 5, 10]);
+        let stalls = |kind: &FaultKind| matches!(kind, FaultKind::Pause | FaultKind::Hold);
+        let faults = FaultKind::ALL.into_iter().filter(|kind| {
+            dice.one_in(if stalls(kind) || kind.is_lasting() {
+                2
+            } else {
+                rarity
+            }) && (has_bad_disks || !kind.destroys())
+        });
         own.0.extend(faults.map(Fault));
         if let Some(alone) = ALONE.get(dice.below(24) as usize) {
             own.leave_alone(*alone);

@@ -32,6 +32,9 @@ use crate::settling::settle;
 use crate::simulation::Simulation;
 use crate::trace::Trace;
 
+/// The true time at the start of every run, since 1970.
+pub(crate) const START: Duration = Duration::from_secs(1_800_000_000);
+
 /// Runs what is to be run.
 pub fn run(mut simulation: Simulation) -> Report {
     panics::watch();
@@ -122,7 +125,7 @@ fn on(cluster: &Cluster, host: &str) -> Cluster {
 fn network(simulation: &Simulation) -> Sim<'static> {
     turmoil::Builder::new()
         .rng_seed(simulation.seed)
-        .epoch(SystemTime::UNIX_EPOCH + Duration::from_secs(1_800_000_000))
+        .epoch(SystemTime::UNIX_EPOCH + START)
         .simulation_duration(Duration::MAX)
         .tick_duration(simulation.step)
         .min_message_latency(Duration::from_millis(1))

@@ -241,6 +241,8 @@ pub enum PlantedBug {
     AcceptAnyCertificate = 111,
     /// The HTTP API serves a page of another origin.
     ServeAnyOrigin = 112,
+    /// The metadata does not keep the id of a deleted bucket, whose records become orphans.
+    ForgetDeletedBuckets = 133,
     /// An owner that lacks a counter begins a new window of expiry without asking the other owners.
     BeginAWindowBlindly = 132,
     /// A delete of a counter covers only dots, so the next increment of a run brings the run's whole total back.
@@ -257,7 +259,7 @@ pub enum PlantedBug {
 
 impl PlantedBug {
     /// Every bug with its name.
-    pub const ALL: [(&'static str, Self); 120] = [
+    pub const ALL: [(&'static str, Self); 121] = [
         ("acknowledge-before-write", Self::AcknowledgeBeforeWrite),
         ("skip-the-overlay", Self::SkipTheOverlay),
         ("reuse-an-origin", Self::ReuseAnOrigin),
@@ -384,6 +386,7 @@ impl PlantedBug {
         ("let-readers-write", Self::LetReadersWrite),
         ("accept-any-certificate", Self::AcceptAnyCertificate),
         ("serve-any-origin", Self::ServeAnyOrigin),
+        ("forget-deleted-buckets", Self::ForgetDeletedBuckets),
         ("begin-a-window-blindly", Self::BeginAWindowBlindly),
         ("delete-counters-by-dots", Self::DeleteCountersByDots),
         ("observe-at-each-attempt", Self::ObserveAtEachAttempt),

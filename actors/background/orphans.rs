@@ -25,7 +25,7 @@ impl NodeContext {
         let peers = members
             .list()
             .iter()
-            .filter(|peer| peer.node != self.node && peer.state != MemberState::Removed);
+            .filter(|peer| peer.node != self.node && peer.command.state != MemberState::Removed);
         let pulls = peers.map(|peer| self.peers.call_within(peer.node, LayoutPull, REPLY_TIMEOUT));
         let Ok(layouts) = try_join_all(pulls).await else {
             return gone;

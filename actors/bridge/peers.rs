@@ -130,7 +130,12 @@ mod tests {
     #[tokio::test]
     async fn an_extension_can_t_send_messages_of_nodes() {
         let mut router = Router::default();
-        router.route(|_: ClockQuery| async { Ok(ClockReading { wall_ms: 7 }) });
+        router.route(|_: ClockQuery| async {
+            Ok(ClockReading {
+                wall_ms: 7,
+                verified_ms: None,
+            })
+        });
         let own = NodeId(1);
         let peers = Peers::new(own, Snapshot::new(ShardLinks::new()));
         peers.handle_locally(router);

@@ -92,6 +92,7 @@ impl Data {
             ttl_ms: None,
             condition: None,
             update: None,
+            expires_ms: None,
         })
         .await
     }

@@ -168,6 +168,7 @@ mod tests {
             values: vec![Sibling {
                 value: Bytes::from_static(b"value"),
                 attributes: None,
+                expires_ms: None,
             }],
             context: Bytes::new(),
         };

@@ -10,6 +10,7 @@ use futures::stream::{self, Stream, StreamExt, TryStreamExt};
 
 use crate::arguments::Target;
 use crate::failure::Failure;
+use crate::import_export::ItemValue;
 use crate::import_export::json_lines::HELP;
 use crate::import_export::{
     self, CONCURRENCY, CONCURRENCY_MAX, FAILURES_MAX, Item, Named, Outcome, Place, Placed,
@@ -72,7 +73,9 @@ impl Export {
         let bucket = client.bucket(&self.bucket);
         let mut sink = Sink::open(&self.path, self.shape())?;
         let mut progress = Progress::start(self.failures_max, || None);
-        let ended = self.export_to(&mut sink, &bucket, &mut progress).await;
+        let ended = self
+            .export_to(&mut sink, (&bucket, policy.ttl_ms > 0), &mut progress)
+            .await;
         let mut summary = progress.finish();
         // Finish the output only if the listing succeeded, so that a partial file never looks complete. If all items
         // failed, leave no output, since the next export needs a new or empty directory.
@@ -92,7 +95,7 @@ impl Export {
     async fn export_to(
         &self,
         sink: &mut Sink,
-        bucket: &Bucket,
+        (bucket, has_ttl): (&Bucket, bool),
         progress: &mut Progress,
     ) -> Result<Vec<u16>, Failure> {
         let mut incomplete = Vec::new();
@@ -101,7 +104,10 @@ impl Export {
             incomplete.extend(page.incomplete);
             // A partition that spans several pages is reported once per page.
             incomplete.dedup();
-            let placed = self.placed(sink.place(), bucket, page.keys);
+            let place = sink.place();
+            let placed =
+                stream::iter(page.keys).map(|key| placed(place.clone(), bucket, has_ttl, key));
+            let placed = placed.buffer_unordered(self.concurrency.into());
             let written = write_page(sink, placed, progress).await;
             if !written.map_err(|cause| self.broken(cause))? {
                 break;
@@ -127,20 +133,15 @@ impl Export {
             cause,
         }
     }
-
-    fn placed(
-        &self,
-        place: Place,
-        bucket: &Bucket,
-        keys: Vec<Bytes>,
-    ) -> impl Stream<Item = Result<Placed, Outcome>> {
-        let placed = stream::iter(keys).map(move |key| placed(place.clone(), bucket, key));
-        placed.buffer_unordered(self.concurrency.into())
-    }
 }
 
 /// Reads a key, and writes its file or prepares its JSON lines.
-async fn placed(place: Place, bucket: &Bucket, key: Bytes) -> Result<Placed, Outcome> {
+async fn placed(
+    place: Place,
+    bucket: &Bucket,
+    has_ttl: bool,
+    key: Bytes,
+) -> Result<Placed, Outcome> {
     let name = output::readable(&key);
     let object = match bucket.get(&key).send().await {
         Ok(object) if object.from_fallbacks => {
@@ -153,7 +154,11 @@ async fn placed(place: Place, bucket: &Bucket, key: Bytes) -> Result<Placed, Out
         Ok(object) => object,
         Err(error) => return Err(Outcome::Failed(Named::new(name, error))),
     };
-    let values = object.values.into_iter().map(Into::into).collect();
+    let values = object
+        .values
+        .into_iter()
+        .map(|value| ItemValue::from(value).without_default_expiry(has_ttl))
+        .collect();
     let placed = place
         .put(Item {
             name: name.clone(),

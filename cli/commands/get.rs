@@ -2,13 +2,16 @@
 
 use std::ffi::OsString;
 use std::io::{self, IsTerminal};
+use std::time::SystemTime;
 
 use cartwheel_client::{Object, Value, ValueType};
 use clap::Args;
 use serde::Serialize;
+use time::OffsetDateTime;
 
 use crate::arguments::Target;
 use crate::failure::Failure;
+use crate::import_export::ms_of;
 use crate::output::{self, Format};
 use crate::policy::policy;
 use crate::request_options::ReadOptions;
@@ -20,8 +23,9 @@ use crate::{connection, tokens};
 /// it is not text, and a counter as its total.
 ///
 /// With -o json: {"values":[base64, …],
-/// "content_types":[TYPE or null, …],"metadata":[[[NAME,VALUE], …], …],"context":TOKEN}, with a content
-/// type and metadata for each value. Pass the context to `put` or `delete` to replace or delete these
+/// "content_types":[TYPE or null, …],"metadata":[[[NAME,VALUE], …], …],"expires_ms":[TIME or null, …],
+/// "context":TOKEN}, with a content type, metadata and an expiry in ms since 1970 for each value.
+/// Pass the context to `put` or `delete` to replace or delete these
 /// values. The exit code is 1 if the key does not exist; the JSON has no values then.
 #[derive(Debug, Args)]
 pub struct Get {
@@ -40,6 +44,7 @@ struct Report {
     content_types: Vec<Option<String>>,
     /// The name-value pairs of each value.
     metadata: Vec<Vec<(String, String)>>,
+    expires_ms: Vec<Option<u64>>,
     context: String,
     /// Whether no owner has replied, so that values may be missing.
     from_fallbacks: bool,
@@ -88,6 +93,10 @@ fn report(object: &Object) -> Report {
     };
     Report {
         from_fallbacks: object.from_fallbacks,
+        expires_ms: values
+            .clone()
+            .map(|value| value.expires.map(ms_of))
+            .collect(),
         content_types: values.clone().map(content_type).collect(),
         metadata: values
             .clone()
@@ -99,15 +108,29 @@ fn report(object: &Object) -> Report {
 }
 
 fn as_table(object: &Object) -> String {
-    let mut table = output::table(&["value", "bytes", "content type"]);
+    let mut table = output::table(&["value", "bytes", "content type", "expires"]);
     for value in &object.values {
         table.add_row([
             output::readable(&value.bytes),
             value.bytes.len().to_string(),
             value.attributes.content_type.clone(),
+            value.expires.map(as_text).unwrap_or_default(),
         ]);
     }
     format!("{table}\ncontext {}", tokens::token(&object.context))
+}
+
+fn as_text(time: SystemTime) -> String {
+    match OffsetDateTime::from_unix_timestamp((ms_of(time) / 1000).cast_signed()) {
+        Ok(time) => format!(
+            "{} {:02}:{:02}:{:02} UTC",
+            time.date(),
+            time.hour(),
+            time.minute(),
+            time.second()
+        ),
+        Err(_) => "after the year 9999".to_owned(),
+    }
 }
 
 /// Prints the elements of a set, or the total of a counter.

@@ -104,7 +104,9 @@ impl Import {
         let readings = self.start(source).await?;
         let writer = Writer {
             bucket: client.bucket(&self.bucket),
+            client: client.clone(),
             value_type: policy.value_type,
+            has_ttl: policy.ttl_ms > 0,
             blind: self.blind,
             only_missing: self.only_missing,
         };

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use cartwheel::bucket::Bucket;
 use cartwheel::config::Config;
 use cartwheel::membership::MemberState;
+use cartwheel::message::client::MetadataExport;
 use cartwheel::store::StoredKey;
 use cartwheel_actors::extension::Extension;
 use cartwheel_client::Client;
@@ -31,7 +32,8 @@ use crate::{connection, node};
 /// Run it on that node's machine, with the node stopped. It prints a line for each key with values that the cluster
 /// lacks, and writes nothing to the cluster without --write. Review the lines first: the cluster purges tombstones and
 /// the history of replaced values within minutes, so some of these values may have been removed on purpose. Deletes
-/// that only the lost node has are not replayed. Opening the store changes its files: copy a damaged store first.
+/// that only the lost node has are not replayed, nor are expired values or those of a deleted or truncated bucket.
+/// Opening the store changes its files: copy a damaged store first.
 #[derive(Debug, Args)]
 pub struct Salvage {
     /// Only the keys of this bucket
@@ -66,9 +68,10 @@ impl Salvage {
     ) -> Result<(), Failure> {
         let (config, memory, _) = node::load(self.sources()?, extensions, node::Asking::Once)?;
         let store = LostStore::open(&config, memory, self.accept_lost_writes)?;
-        let (buckets, mut report) = (store.buckets()?, Report::new(format));
+        let ((buckets, deleted), mut report) = (store.buckets()?, Report::new(format));
         connection::block_on(async {
-            let offers = self.connect(target, &config).await?;
+            let mut offers = self.connect(target, &config).await?;
+            offers.deleted.extend(deleted);
             for partition in (0..=u16::MAX).take(config.ring.partitions as usize) {
                 self.offer_partition((&store, &buckets), partition, &offers, &mut report)
                     .await?;
@@ -101,6 +104,7 @@ impl Salvage {
             None => client.buckets().await?,
         };
         Ok(Offers {
+            deleted: client.ask(&MetadataExport {}).await?.deleted,
             owners: u8::try_from(client.ring().await?.members.len()).unwrap_or(u8::MAX),
             client,
             buckets,
@@ -147,24 +151,41 @@ impl Salvage {
         buckets: &[Bucket],
         offers: &Offers,
     ) -> Option<Line> {
-        let Some((bucket, key)) = locate(stored, buckets) else {
+        let parsed = StoredKey::parse(stored.clone()).ok();
+        if parsed
+            .as_ref()
+            .is_some_and(|key| offers.deleted.contains(&key.bucket()))
+        {
+            return Some(Line {
+                is_of_deleted_bucket: true,
+                ..Line::default()
+            });
+        }
+        let locate = |key: StoredKey| {
+            Some((
+                buckets.iter().find(|bucket| bucket.id == key.bucket())?,
+                key.key(),
+            ))
+        };
+        let Some((bucket, key)) = parsed.and_then(locate) else {
             return Some(Line::failed(format!(
                 "the store does not know the bucket of {}",
                 output::readable(stored)
             )));
         };
-        let is_other = self.bucket.as_ref().is_some_and(|chosen| *chosen != bucket);
+        let is_other = self
+            .bucket
+            .as_ref()
+            .is_some_and(|chosen| *chosen != bucket.name);
         if is_other || !key.starts_with(self.prefix.as_bytes()) {
             return None;
         }
         let mut line = Line {
-            bucket,
+            bucket: bucket.name.clone(),
             key: output::readable(&key),
             ..Line::default()
         };
-        let outcome = offers
-            .offer(&line.bucket, &key, record, &mut line.offered)
-            .await;
+        let outcome = offers.offer(bucket, &key, record, &mut line.offered).await;
         line.error = outcome.err().map(|error| error.to_string());
         Some(line)
     }
@@ -183,10 +204,4 @@ async fn check_lost(client: &Client, config: &Config) -> Result<(), Failure> {
         return Err(refused(config.node.data_dir.as_ref(), cause));
     }
     Ok(())
-}
-
-fn locate(stored: &Bytes, buckets: &[Bucket]) -> Option<(String, Bytes)> {
-    let stored = StoredKey::parse(stored.clone()).ok()?;
-    let bucket = buckets.iter().find(|bucket| bucket.id == stored.bucket())?;
-    Some((bucket.name.clone(), stored.key()))
 }

@@ -8,6 +8,7 @@
 //! A key with siblings has consecutive lines, one per sibling. In the `DIR.rest.jsonl` file of a tree export, a line
 //! without a value holds the attributes of a file.
 
+use super::ItemValue;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use cartwheel::limits::VALUE_LEN_CEILING;
 use cartwheel::version::Attributes;
@@ -21,6 +22,8 @@ pub const LINE_LEN_MAX: usize = 6 * VALUE_LEN_CEILING as usize + 1024 * 1024;
 pub const HELP: &str = r#"A JSON line is one value with its key, each as text or, if it is not text, as base64:
   {"key":"cart:1001","value":"two apples"}
   {"key_base64":"/w==","value_base64":"AAEC","content_type":"image/png","metadata":[["by","ann"]]}
+  {"key":"session:7","value":"ann","expires_ms":1798761600000}
+expires_ms is in milliseconds since 1970, or 0 for never; without it, the bucket's time to live applies.
 Consecutive lines of one key are its siblings. If the key occurs again later in an import, the later
 lines replace the earlier ones."#;
 
@@ -28,21 +31,21 @@ lines replace the earlier ones."#;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
     pub key: Vec<u8>,
-    pub value: Vec<u8>,
-    pub attributes: Attributes,
+    pub value: ItemValue,
 }
 
-/// The content type and metadata of a value that is stored as a file in a directory tree.
+/// The attributes of a value that is stored as a file in a directory tree.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FileNote {
     pub key: Vec<u8>,
-    pub attributes: Attributes,
+    /// The value without its bytes.
+    pub value: ItemValue,
 }
 
 /// A line that is not an entry.
 #[derive(Debug, thiserror::Error)]
 pub enum BadLine {
-    #[error("not an object of key or key_base64, value or value_base64, content_type, metadata: {}", reason(.0))]
+    #[error("not an object of key or key_base64, value or value_base64, content_type, metadata, expires_ms: {}", reason(.0))]
     Json(#[from] serde_json::Error),
     #[error("not an object in braces, as in {{\"key\":\"cart:1001\",\"value\":\"two apples\"}}")]
     NoObject,
@@ -74,25 +77,28 @@ struct Line {
     content_type: String,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     metadata: Vec<(String, String)>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    expires_ms: Option<u64>,
 }
 
 impl Entry {
     pub fn from_line(line: &[u8]) -> Result<Self, BadLine> {
-        let line = Line::parse(line)?;
+        let mut line = Line::parse(line)?;
+        let key = bytes("key", line.key.take(), line.key_base64.take())?;
+        let value = bytes("value", line.value.take(), line.value_base64.take())?;
         Ok(Self {
-            attributes: line.attributes(),
-            key: bytes("key", line.key, line.key_base64)?,
-            value: bytes("value", line.value, line.value_base64)?,
+            key,
+            value: line.into_value(value),
         })
     }
 
     /// The entry as a line, with its newline.
     pub fn to_line(&self) -> Result<Vec<u8>, serde_json::Error> {
-        let (value, value_base64) = text(&self.value);
+        let (value, value_base64) = text(&self.value.bytes);
         Line {
             value,
             value_base64,
-            ..Line::about(&self.key, &self.attributes)
+            ..Line::about(&self.key, &self.value)
         }
         .to_bytes()
     }
@@ -101,19 +107,19 @@ impl Entry {
 impl FileNote {
     /// Parses a line that has no value; returns `None` for any other line.
     pub fn from_line(line: &[u8]) -> Option<Self> {
-        let line = Line::parse(line).ok()?;
+        let mut line = Line::parse(line).ok()?;
         if line.value.is_some() || line.value_base64.is_some() {
             return None;
         }
         Some(Self {
-            attributes: line.attributes(),
-            key: bytes("key", line.key, line.key_base64).ok()?,
+            key: bytes("key", line.key.take(), line.key_base64.take()).ok()?,
+            value: line.into_value(Vec::new()),
         })
     }
 
     /// The note as a line, with its newline.
     pub fn to_line(&self) -> Result<Vec<u8>, serde_json::Error> {
-        Line::about(&self.key, &self.attributes).to_bytes()
+        Line::about(&self.key, &self.value).to_bytes()
     }
 }
 
@@ -127,25 +133,36 @@ impl Line {
         }
     }
 
-    fn about(key: &[u8], attributes: &Attributes) -> Self {
+    fn about(key: &[u8], value: &ItemValue) -> Self {
         let (key, key_base64) = text(key);
-        let Attributes {
-            content_type,
-            metadata,
-        } = attributes.clone();
+        let ItemValue {
+            bytes: _,
+            attributes:
+                Attributes {
+                    content_type,
+                    metadata,
+                },
+            expires_ms,
+        } = value.clone();
         Self {
             key,
             key_base64,
             content_type,
             metadata,
+            expires_ms,
             ..Self::default()
         }
     }
 
-    fn attributes(&self) -> Attributes {
-        Attributes {
-            content_type: self.content_type.clone(),
-            metadata: self.metadata.clone(),
+    fn into_value(self, bytes: Vec<u8>) -> ItemValue {
+        let attributes = Attributes {
+            content_type: self.content_type,
+            metadata: self.metadata,
+        };
+        ItemValue {
+            bytes: bytes.into(),
+            attributes,
+            expires_ms: self.expires_ms,
         }
     }
 
@@ -188,51 +205,50 @@ fn text(bytes: &[u8]) -> (Option<String>, Option<String>) {
 
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
+
     use super::*;
 
     fn entry(key: &[u8], value: &[u8], content_type: &str) -> Entry {
+        let line = Line {
+            content_type: content_type.to_owned(),
+            ..Line::default()
+        };
         Entry {
             key: key.to_vec(),
-            value: value.to_vec(),
-            attributes: Attributes {
-                content_type: content_type.to_owned(),
-                metadata: Vec::new(),
-            },
+            value: line.into_value(value.to_vec()),
         }
     }
 
-    fn with_metadata(mut entry: Entry, pairs: &[(&str, &str)]) -> Entry {
-        let pairs = pairs.iter();
-        let pairs = pairs.map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
-        entry.attributes.metadata = pairs.collect();
-        entry
+    fn binary_or_text() -> impl Strategy<Value = Vec<u8>> {
+        prop_oneof![any::<Vec<u8>>(), "(?s).*".prop_map(String::into_bytes)]
     }
 
-    #[test]
-    fn an_entry_is_parsed_from_its_own_line() {
-        for entry in [
-            entry(b"cart:1001", b"two apples\nand a pear", ""),
-            entry(&[0xff], &[0, 1, 2, 0xff], "image/png"),
-            entry("größe".as_bytes(), b"", ""),
-            // Order and repeated names are kept.
-            with_metadata(entry(b"a", b"", ""), &[("b", "1"), ("a", "\n"), ("b", "1")]),
-        ] {
+    prop_compose! {
+        /// Names every field, so that a new attribute must join the round trip.
+        fn entries()(key in binary_or_text(), bytes in binary_or_text(), content_type in ".*",
+            metadata in prop::collection::vec(("[ab]", "(?s).*"), 0..4), expires_ms in any::<Option<u64>>()) -> Entry {
+            Entry { key, value: ItemValue { bytes: bytes.into(), attributes: Attributes { content_type, metadata }, expires_ms } }
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn an_entry_is_parsed_from_its_own_line(entry in entries()) {
             let line = entry.to_line().unwrap();
             assert_eq!(line.iter().filter(|byte| **byte == b'\n').count(), 1);
             assert_eq!(Entry::from_line(&line).unwrap(), entry);
             assert_eq!(FileNote::from_line(&line), None);
         }
-    }
 
-    #[test]
-    fn a_line_without_a_value_holds_the_attributes_of_a_file() {
-        let attributes = entry(b"", b"", "image/png").attributes;
-        let key = vec![0xff];
-        let note = FileNote { key, attributes };
-        let line = note.to_line().unwrap();
-        assert_eq!(FileNote::from_line(&line), Some(note));
-        let refusal = Entry::from_line(&line).unwrap_err();
-        assert!(matches!(refusal, BadLine::Missing { field: "value" }));
+        #[test]
+        fn a_line_without_a_value_holds_the_attributes_of_a_file(Entry { key, mut value } in entries()) {
+            value.bytes.clear();
+            let note = FileNote { key, value };
+            let line = note.to_line().unwrap();
+            assert_eq!(FileNote::from_line(&line), Some(note));
+            assert!(matches!(Entry::from_line(&line), Err(BadLine::Missing { field: "value" })));
+        }
     }
 
     #[test]
@@ -247,8 +263,14 @@ mod tests {
         let entries = lines.map(|line| Entry::from_line(line.as_bytes()).unwrap());
         let entries: Vec<Entry> = entries.collect();
         assert_eq!(entries[0], entry(b"cart:1001", b"two apples", ""));
-        let image = entry(&[0xff], &[0, 1, 2], "image/png");
-        assert_eq!(entries[1], with_metadata(image, &[("by", "ann")]));
+        let mut image = entry(&[0xff], &[0, 1, 2], "image/png");
+        image
+            .value
+            .attributes
+            .metadata
+            .push(("by".to_owned(), "ann".to_owned()));
+        assert_eq!(entries[1], image);
+        assert_eq!(entries[2].value.expires_ms, Some(1_798_761_600_000));
     }
 
     #[test]
@@ -261,7 +283,7 @@ mod tests {
             ("{\"value\":\"a\"}", "key is missing"),
             (
                 "{\"key\":\"a\",\"value\":7}",
-                "not an object of key or key_base64, value or value_base64, content_type, metadata: \
+                "not an object of key or key_base64, value or value_base64, content_type, metadata, expires_ms: \
                  invalid type: integer `7`, expected a string at column 20",
             ),
             (

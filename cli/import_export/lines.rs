@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::io::{self, BufRead, Read};
 
 use bytes::Bytes;
-use cartwheel::version::Attributes;
+
 use tokio::sync::mpsc::Sender;
 use xxhash_rust::xxh3::Xxh3;
 
+use super::ItemValue;
 use super::json_lines::{BadLine, Entry, FileNote, LINE_LEN_MAX};
 use super::source::Reading;
 use super::{Item, Named, Outcome, Position};
@@ -63,7 +64,7 @@ impl<R: BufRead> Lines<R> {
     }
 
     /// Reads the attributes of the tree's files, indexed by key without the import's prefix.
-    pub fn attributes(mut self) -> io::Result<BTreeMap<Vec<u8>, Attributes>> {
+    pub fn attributes(mut self) -> io::Result<BTreeMap<Vec<u8>, ItemValue>> {
         let (mut attributes, mut line) = (BTreeMap::new(), Vec::new());
         loop {
             match self.raw_line(&mut line)? {
@@ -71,7 +72,7 @@ impl<R: BufRead> Lines<R> {
                 RawLine::TooLong => {}
                 RawLine::Whole => {
                     let note = FileNote::from_line(&line);
-                    attributes.extend(note.map(|note| (note.key, note.attributes)));
+                    attributes.extend(note.map(|note| (note.key, note.value)));
                 }
             }
         }
@@ -122,12 +123,12 @@ impl<R: BufRead> Lines<R> {
         if let Some((item, last)) = &mut self.pending
             && item.key == key
         {
-            item.values.push(entry.into());
+            item.values.push(entry.value);
             *last = position;
             return None;
         }
         let name = output::readable(&entry.key);
-        let values = vec![entry.into()];
+        let values = vec![entry.value];
         let before = self.take_pending();
         self.pending = Some((Item { name, key, values }, position));
         before
@@ -254,7 +255,7 @@ mod tests {
         let text = format!("{note}{FOUR_LINES}\nnonsense");
         let attributes = lines(&text).attributes().unwrap();
         assert_eq!(attributes.len(), 1);
-        assert_eq!(attributes[&b"file"[..]].content_type, "text/x");
+        assert_eq!(attributes[&b"file"[..]].attributes.content_type, "text/x");
         let items = all(lines(&text).beside_tree());
         assert_eq!(names(&items), ["a x1", "b x2", "c x1", "line 7 failed"]);
         assert_eq!(names(&read(note)), ["line 1 failed"]);

@@ -32,7 +32,7 @@ use serde::{Deserialize, Serialize};
 use crate::output::{self, Format};
 use crate::usage_error::UsageError;
 
-pub use item::{Item, ItemValue};
+pub use item::{Item, ItemValue, ms_of, now_ms};
 pub use journal::{ImportId, Journal, JournalError};
 pub use position::Position;
 pub use progress::Progress;

@@ -9,6 +9,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use tokio::task::spawn_blocking;
 
 use super::file_tree::FileTree;
@@ -16,7 +17,7 @@ use super::json_lines::{Entry, FileNote};
 use super::line_file::LineFile;
 use super::sink_error::NoPlace;
 use super::summary::Beside;
-use super::{Item, Outcome, Shape, tree};
+use super::{Item, ItemValue, Outcome, Shape, tree};
 use crate::failure::Failure;
 use crate::output;
 
@@ -118,15 +119,18 @@ impl Place {
 fn put_file(tree: &FileTree, item: &Item) -> io::Result<Vec<u8>> {
     match &item.values[..] {
         [value] if tree.write(&item.key, &value.bytes)? => {
-            if value.attributes.is_empty() {
-                Ok(Vec::new())
+            let note = FileNote {
+                key: item.key.to_vec(),
+                value: ItemValue {
+                    bytes: Bytes::new(),
+                    ..value.clone()
+                },
+            };
+            Ok(if note.value == ItemValue::default() {
+                Vec::new()
             } else {
-                Ok(FileNote {
-                    key: item.key.to_vec(),
-                    attributes: value.attributes.clone(),
-                }
-                .to_line()?)
-            }
+                note.to_line()?
+            })
         }
         _ => lines_of(item),
     }
@@ -137,8 +141,7 @@ fn lines_of(item: &Item) -> io::Result<Vec<u8>> {
     for value in &item.values {
         let entry = Entry {
             key: item.key.to_vec(),
-            value: value.bytes.to_vec(),
-            attributes: value.attributes.clone(),
+            value: value.clone(),
         };
         lines.extend(entry.to_line()?);
     }
@@ -161,6 +164,7 @@ mod tests {
                 content_type: (*content_type).to_owned(),
                 metadata: Vec::new(),
             },
+            expires_ms: None,
         };
         Item {
             name: key.to_owned(),

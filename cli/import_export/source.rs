@@ -8,7 +8,6 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::thread;
 
-use cartwheel::version::Attributes;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 
 use super::lines::Lines;
@@ -39,7 +38,7 @@ pub enum StartError {
 }
 
 /// Attributes by the key of the file, without the prefix.
-type FileAttributes = BTreeMap<Vec<u8>, Attributes>;
+type FileAttributes = BTreeMap<Vec<u8>, ItemValue>;
 
 type FileLines = Lines<Box<dyn BufRead + Send>>;
 
@@ -162,7 +161,7 @@ impl Source {
                 key: [self.prefix.as_bytes(), &file.key].concat().into(),
                 values: vec![ItemValue {
                     bytes: bytes.into(),
-                    attributes: attributes.get(&file.key).cloned().unwrap_or_default(),
+                    ..attributes.get(&file.key).cloned().unwrap_or_default()
                 }],
                 name,
             }),

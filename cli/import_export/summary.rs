@@ -19,6 +19,8 @@ pub struct Summary {
     pub unchanged: u64,
     /// Items deleted after they were listed.
     pub gone: u64,
+    /// Keys of an import whose values have all expired.
+    pub expired: u64,
     /// Bytes of the values written.
     pub bytes: u64,
     /// Items that can't be transferred, such as values over the limit.
@@ -50,9 +52,13 @@ pub struct Named {
 
 #[derive(Debug)]
 pub enum Outcome {
-    Transferred { bytes: u64 },
+    Transferred {
+        bytes: u64,
+    },
     Unchanged,
     Gone,
+    /// All values of the item have expired, so its key is left unchanged.
+    Expired,
     Skipped(Named),
     Failed(Named),
 }
@@ -66,6 +72,7 @@ impl Summary {
             }
             Outcome::Unchanged => self.unchanged += 1,
             Outcome::Gone => self.gone += 1,
+            Outcome::Expired => self.expired += 1,
             Outcome::Skipped(named) => {
                 self.skipped += 1;
                 self.name(named);
@@ -104,13 +111,17 @@ impl Summary {
 
     /// Formats the summary as one readable line; `verb` is "imported" or "exported".
     pub fn as_text(&self, verb: &str) -> String {
+        let expired = match self.expired {
+            0 => String::new(),
+            expired => format!(", expired {expired}"),
+        };
         let gone = match self.gone {
             0 => String::new(),
             gone => format!(", deleted during the export {gone}"),
         };
         let beside = self.beside.as_ref().map_or(String::new(), Beside::as_text);
         format!(
-            "{verb} {}, unchanged {}, skipped {}, failed {}{gone}: {} in {:.1} s{beside}",
+            "{verb} {}, unchanged {}, skipped {}, failed {}{expired}{gone}: {} in {:.1} s{beside}",
             self.transferred,
             self.unchanged,
             self.skipped,

@@ -1,15 +1,18 @@
 //! Writer of imported items, which replace the existing values of their keys.
 
 use cartwheel::message::client::RequestError;
-use cartwheel_client::{Bucket, Context, Error, ValueType};
+use cartwheel_client::{Bucket, Client, Context, Error, ValueType};
 
-use super::merging::{replace_counter, replace_set, total};
+use super::merging::total;
 use super::source::too_large;
-use super::{Item, ItemValue, Named, Outcome};
+use super::{Item, ItemValue, Named, Outcome, now_ms};
 
 pub struct Writer {
+    pub client: Client,
     pub bucket: Bucket,
     pub value_type: ValueType,
+    /// Whether the bucket has a time to live.
+    pub has_ttl: bool,
     /// Whether keys are written without being read first.
     pub blind: bool,
     /// Whether keys that have a value keep it.
@@ -26,15 +29,23 @@ enum Held {
 
 impl Writer {
     /// Writes one item and returns its outcome.
-    pub async fn write(&self, item: Item) -> Outcome {
+    pub async fn write(&self, mut item: Item) -> Outcome {
+        let now_ms = now_ms(&self.client);
+        item.values.retain(|value| !value.has_expired(now_ms));
+        if item.values.is_empty() {
+            return Outcome::Expired;
+        }
         let (name, bytes) = (item.name.clone(), item.len());
-        let (bucket, only_missing) = (&self.bucket, self.only_missing);
+
         let replaced = match self.value_type {
             ValueType::Bytes => self.replace(item).await,
-            ValueType::Set => replace_set(bucket, item, self.blind, only_missing).await,
+            ValueType::Set => self.replace_set(item).await,
             ValueType::Counter => {
                 match total(&item.values).and_then(|total| i64::try_from(total).ok()) {
-                    Some(wanted) => replace_counter(bucket, &item.key, wanted, only_missing).await,
+                    Some(wanted) => {
+                        self.replace_counter(&item.key, wanted, &item.values[0])
+                            .await
+                    }
                     None => {
                         return Outcome::Skipped(Named::new(
                             name,
@@ -58,10 +69,7 @@ impl Writer {
             Held::Other(context) => context,
         };
         for value in item.values {
-            let put = self.bucket.put(&item.key, value.bytes);
-            let put = put.content_type(value.attributes.content_type);
-            let metadata = value.attributes.metadata.into_iter();
-            let put = metadata.fold(put, |put, (name, value)| put.metadata(name, value));
+            let put = value.put(&self.bucket, &item.key, ValueType::Bytes);
             // Only the first put replaces the old values: the later puts must become siblings of the first.
             put.context(std::mem::take(&mut context)).send().await?;
         }
@@ -84,7 +92,7 @@ impl Writer {
             return Ok(Held::Kept);
         }
         let held = object.values.into_iter().map(ItemValue::from).collect();
-        Ok(if same(held, item.values.clone()) {
+        Ok(if same(held, item.values.clone(), self.has_ttl) {
             Held::Kept
         } else {
             Held::Other(object.context)
@@ -92,11 +100,19 @@ impl Writer {
     }
 }
 
-/// Whether two lists of siblings are equal, ignoring their order.
-fn same(mut left: Vec<ItemValue>, mut right: Vec<ItemValue>) -> bool {
-    left.sort();
-    right.sort();
-    left == right
+/// Whether a key has these siblings already, in any order.
+fn same(mut held: Vec<ItemValue>, mut wanted: Vec<ItemValue>, has_ttl: bool) -> bool {
+    held.sort();
+    wanted.sort();
+    let is_same = |(held, wanted): (&ItemValue, &ItemValue)| {
+        wanted.expires_as(held, has_ttl)
+            && *held
+                == ItemValue {
+                    expires_ms: held.expires_ms,
+                    ..wanted.clone()
+                }
+    };
+    held.len() == wanted.len() && held.iter().zip(&wanted).all(is_same)
 }
 
 fn refused(name: String, error: &Error) -> Outcome {
@@ -116,6 +132,7 @@ mod tests {
     fn values(list: &[&'static str]) -> Vec<ItemValue> {
         let value = |text: &&'static str| ItemValue {
             bytes: text.as_bytes().into(),
+            expires_ms: Some(0),
             ..ItemValue::default()
         };
         list.iter().map(value).collect()
@@ -123,8 +140,8 @@ mod tests {
 
     #[test]
     fn siblings_are_compared_regardless_of_order() {
-        assert!(same(values(&["a", "b"]), values(&["b", "a"])));
-        assert!(!same(values(&["a"]), values(&["a", "a"])));
-        assert!(!same(values(&[]), values(&[""])));
+        assert!(same(values(&["a", "b"]), values(&["b", "a"]), false));
+        assert!(!same(values(&["a"]), values(&["a", "a"]), false));
+        assert!(!same(values(&[]), values(&[""]), false));
     }
 }

@@ -1,6 +1,8 @@
 //! Client of a cluster, with connections shared by all its clones.
 
 use std::sync::Arc;
+use std::time::Duration;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use cartwheel_wire::bucket::Bucket as BucketPolicy;
 use cartwheel_wire::layout::EpochRecord;
@@ -245,6 +247,11 @@ impl Client {
 
     pub(crate) fn shared(&self) -> &Arc<Shared> {
         &self.0
+    }
+
+    /// An estimate of the cluster time, by which values expire; `None` until a node has told its time.
+    pub fn cluster_time(&self) -> Option<SystemTime> {
+        UNIX_EPOCH.checked_add(Duration::from_millis(self.0.exchange().clock().time_ms()?))
     }
 
     /// Draws a new unique id for a write: see [`Put::request_id`](crate::Put::request_id).

@@ -1,7 +1,7 @@
 //! Handle for one key of a bucket of counters.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use cartwheel_wire::message::client::{QuorumOptions, Update};
@@ -50,6 +50,17 @@ impl Counter {
         }
     }
 
+    /// Merges the encoded increments of a lost node, as `cartwheel salvage` does.
+    #[doc(hidden)]
+    pub fn merge(&self, increments: Bytes) -> Put {
+        Put::of_update(
+            self.target.clone(),
+            self.key.clone(),
+            increments,
+            Update::MergeIncrements,
+        )
+    }
+
     /// Reads the total; zero if the key does not exist.
     ///
     /// Concurrent increments can take a total beyond 64 bits. The error is then [`Error::Codec`], and a
@@ -72,6 +83,12 @@ impl Increment {
     /// Sets the time to live. A counter expires as a whole, this long after its first increment.
     pub fn ttl(mut self, ttl: Duration) -> Self {
         self.put = self.put.ttl(ttl);
+        self
+    }
+
+    /// Sets the time at which a new counter expires, in place of a time to live.
+    pub fn expires_at(mut self, time: SystemTime) -> Self {
+        self.put = self.put.expires_at(time);
         self
     }
 

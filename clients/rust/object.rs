@@ -1,5 +1,7 @@
 //! Values of a key and their context.
 
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
 use bytes::Bytes;
 use cartwheel_wire::message::client::{Explain, Got, Sibling};
 use cartwheel_wire::version::Attributes;
@@ -45,6 +47,8 @@ pub struct Value {
     pub bytes: Bytes,
     /// Content type and metadata; empty if the value was written without any.
     pub attributes: Attributes,
+    /// When the value expires, by the cluster time; `None` if it never does.
+    pub expires: Option<SystemTime>,
 }
 
 impl From<Sibling> for Value {
@@ -53,6 +57,9 @@ impl From<Sibling> for Value {
         Self {
             bytes: sibling.value,
             attributes: attributes.unwrap_or_default(),
+            expires: sibling
+                .expires_ms
+                .and_then(|ms| UNIX_EPOCH.checked_add(Duration::from_millis(ms))),
         }
     }
 }

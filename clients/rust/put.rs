@@ -1,6 +1,6 @@
 //! Put request.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use cartwheel_wire::message::client::{
@@ -27,6 +27,7 @@ pub struct Put {
     request_id: Option<RequestId>,
     first_attempt: bool,
     ttl_ms: Option<u64>,
+    expires_ms: Option<u64>,
     condition: Option<Condition>,
     update: Option<Update>,
     options: QuorumOptions,
@@ -47,6 +48,7 @@ impl Put {
             request_id: None,
             first_attempt: false,
             ttl_ms: None,
+            expires_ms: None,
             condition: None,
             update: None,
             options: QuorumOptions::default(),
@@ -74,6 +76,13 @@ impl Put {
     /// Sets the time to live, at least a millisecond. By default a value has the time to live of its bucket.
     pub fn ttl(mut self, ttl: Duration) -> Self {
         self.ttl_ms = Some(ttl_ms(ttl));
+        self
+    }
+
+    /// Sets the time at which the value expires, as [`Value::expires`](crate::Value::expires) gives it, in place of a time
+    /// to live. With a time in the past, the put replaces values as usual, and its own value is never seen.
+    pub fn expires_at(mut self, time: SystemTime) -> Self {
+        self.expires_ms = Some(ttl_ms(time.duration_since(UNIX_EPOCH).unwrap_or_default()));
         self
     }
 
@@ -166,6 +175,7 @@ impl Put {
             ttl_ms: self.ttl_ms,
             condition: self.condition,
             update: self.update,
+            expires_ms: self.expires_ms,
         };
         if let Some(given) = self.request_id {
             message.request = write_id::of_put(given, &message);

@@ -34,6 +34,16 @@ impl WriteClock {
         self.state().last = Stamp::ZERO;
     }
 
+    /// The estimated cluster time, in milliseconds since 1970.
+    pub(crate) fn time_ms(&self) -> Option<u64> {
+        let (then, at) = self.state().reading?;
+        Some(
+            then.time()
+                .0
+                .saturating_add(u64::try_from(at.elapsed().as_millis()).unwrap_or(u64::MAX)),
+        )
+    }
+
     /// Issues a timestamp that is higher than the timestamps of this client's earlier writes.
     pub(crate) fn issue(&self) -> Option<Issued> {
         let mut state = self.state();

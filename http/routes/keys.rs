@@ -28,7 +28,7 @@ pub fn routes() -> Vec<Route> {
         .header(CONTEXT, "A context whose writes the read must see.")
         .responds(
             200,
-            "The value with its content type, and the headers Cartwheel-Context and ETag. In JSON, a set is {\"elements\": [...], \"context\": ...}, and a counter is a number.",
+            "The value with its content type, and the headers Cartwheel-Context, ETag and, if it expires, Cartwheel-Expires-Ms. In JSON, a set is {\"elements\": [...], \"context\": ...}, and a counter is a number.",
             Content::of("*/*"),
         )
         .responds(
@@ -108,7 +108,11 @@ async fn read(call: Call<'_>) -> Result<Response, Problem> {
         has_more,
     ) = get(&call, false).await?;
     let value_type = call.gateway.bucket(&call.bucket, 0).await?.value_type;
-    let response = match &values[..] {
+    let expires_ms = values
+        .first()
+        .filter(|_| values.len() == 1 && value_type != ValueType::Set)
+        .and_then(|value| value.expires_ms);
+    let mut response = match &values[..] {
         [] => {
             Problem::new(StatusCode::NOT_FOUND, "NotFound", "the key has no value").into_response()
         }
@@ -118,7 +122,11 @@ async fn read(call: Call<'_>) -> Result<Response, Problem> {
         [total] if value_type == ValueType::Counter => {
             response(StatusCode::OK, JSON, total.value.clone())
         }
-        [Sibling { value, attributes }] if !has_more => {
+        [
+            Sibling {
+                value, attributes, ..
+            },
+        ] if !has_more => {
             let mut response = response(
                 StatusCode::OK,
                 "application/octet-stream",
@@ -138,6 +146,11 @@ async fn read(call: Call<'_>) -> Result<Response, Problem> {
             &Values::new(values, &context, None),
         )?,
     };
+    if let Some(expires_ms) = expires_ms {
+        response
+            .headers_mut()
+            .insert("cartwheel-expires-ms", expires_ms.into());
+    }
     Ok(with_context(response, &context))
 }
 

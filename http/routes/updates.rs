@@ -90,6 +90,7 @@ async fn post(mut call: Call<'_>) -> Result<Response, Problem> {
         ttl_ms: query.ttl_ms()?,
         condition: None,
         update: Some(update),
+        expires_ms: None,
     };
     put.request = given.map_or(put.request, |given| write_id::of_put(given, &put));
     match write(&call, KeyRequest::Put(put), given.is_some(), timeout).await {

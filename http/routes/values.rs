@@ -25,17 +25,25 @@ struct JsonValue {
     value: String,
     content_type: String,
     metadata: Vec<(String, String)>,
+    /// When the value expires, in milliseconds since 1970; absent if it never does.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    expires_ms: Option<u64>,
 }
 
 impl Values {
     pub fn new(siblings: Vec<Sibling>, context: &[u8], explain: Option<Box<Explain>>) -> Self {
-        let value = |Sibling { value, attributes }| {
+        let value = |Sibling {
+                         value,
+                         attributes,
+                         expires_ms,
+                     }| {
             let attributes: Box<cartwheel::version::Attributes> =
                 Option::unwrap_or_default(attributes);
             JsonValue {
                 value: BASE64_STANDARD.encode(value),
                 content_type: attributes.content_type,
                 metadata: attributes.metadata,
+                expires_ms,
             }
         };
         Self {
@@ -50,13 +58,21 @@ impl Values {
 #[derive(Serialize, JsonSchema)]
 pub struct Elements {
     elements: Vec<JsonKey>,
+    /// When each element expires, in milliseconds since 1970, or null; absent if no element expires.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    expires_ms: Option<Vec<Option<u64>>>,
     /// The context that covers these elements: a delete with it removes them.
     context: String,
 }
 
 impl Elements {
     pub fn new(elements: &[Sibling], context: &[u8]) -> Self {
+        let expiries = elements.iter().map(|element| element.expires_ms);
         Self {
+            expires_ms: expiries
+                .clone()
+                .any(|expiry| expiry.is_some())
+                .then(|| expiries.collect()),
             elements: elements
                 .iter()
                 .map(|element| JsonKey::new(&element.value))

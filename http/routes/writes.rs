@@ -82,6 +82,7 @@ async fn put(mut call: Call<'_>) -> Result<Response, Problem> {
         ttl_ms: query.ttl_ms()?,
         condition,
         update: None,
+        expires_ms: None,
     };
     let given = given_id(&call)?;
     put.request = given.map_or(put.request, |given| write_id::of_put(given, &put));

@@ -1,6 +1,6 @@
 //! A client of sets, counters, expiry, conditions and scans. It works on few keys and elements, so that clients collide.
 
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use cartwheel::message::client::Condition;
 use cartwheel_client::Context;
@@ -10,6 +10,7 @@ use super::typed_client::TypedClient;
 use super::work::Temper;
 use crate::dice::Dice;
 use crate::history::{BucketKey, NEVER, Sees, Takes, TypedBucket, TypedWrite};
+use crate::run::START;
 use crate::simulation::{millis, secs};
 
 /// A time to live that outlasts every run, and is shorter than half the error of a wrong clock.
@@ -73,6 +74,9 @@ macro_rules! with_ttl {
         $write.ttl = $worker.bounds(ttl);
         match ttl {
             Ttl::OfBucket => request,
+            Ttl::Own(ttl) if $worker.dice.one_in(4) => {
+                request.expires_at(UNIX_EPOCH + START + $worker.cluster.now() + ttl)
+            }
             Ttl::Own(ttl) => request.ttl(ttl),
             Ttl::Never => request.no_expiry(),
         }
@@ -131,7 +135,7 @@ impl TypedWorker<'_> {
             (18..28, TypedBucket::Sets) => self.remove(&key).await,
             (_, TypedBucket::Sets) => {
                 let element = self.element();
-                self.add(&key, element).await;
+                self.add(&key, &element).await;
             }
             (_, TypedBucket::Counters) => self.increment(slot).await,
             (18..24, TypedBucket::Files) => self.delete(&key).await,
@@ -257,17 +261,17 @@ impl TypedWorker<'_> {
     async fn remove(&mut self, key: &BucketKey) {
         let element = self.element();
         let write = TypedWrite {
-            takes: Takes::Element(element.to_owned()),
+            takes: Takes::Element(element.clone()),
             ..self.write_to(key)
         };
         let remove = with_options!(
             self,
             write,
-            self.client.bucket(key).set(&*key.key).remove(element)
+            self.client.bucket(key).set(&*key.key).remove(&element)
         );
         self.client.write(write, remove).await;
         if self.dice.one_in(2) {
-            self.add(key, element).await;
+            self.add(key, &element).await;
         }
     }
 
@@ -324,9 +328,13 @@ impl TypedWorker<'_> {
         self.load.has_conditions && self.dice.one_in(2)
     }
 
-    fn element(&mut self) -> &'static str {
-        self.dice
-            .pick::<&'static str>(&["milk", "eggs", "tea", "rice"])
+    /// The elements change now and then, since a remove with an unknown outcome excuses any later loss of its element.
+    fn element(&mut self) -> String {
+        format!(
+            "{}-{}",
+            self.dice.pick::<&str>(&["milk", "eggs", "tea"]),
+            self.cluster.now().as_secs() / 3
+        )
     }
 
     fn ttl(&mut self) -> Ttl {

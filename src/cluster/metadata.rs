@@ -167,7 +167,9 @@ impl Ring {
         }
         Ok(Some(epoch.revised(|metadata| {
             metadata.buckets.retain(|bucket| bucket.id != id);
-            if next.as_ref().is_none_or(|next| next.id != id) {
+            if next.as_ref().is_none_or(|next| next.id != id)
+                && !failpoints::is_planted(PlantedBug::ForgetDeletedBuckets)
+            {
                 metadata
                     .deleted
                     .drain(..(metadata.deleted.len() + 1).saturating_sub(DELETED_BUCKETS_MAX));

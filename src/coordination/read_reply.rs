@@ -86,19 +86,20 @@ fn context_of<C>(record: &Record, step: &Step<'_, C>) -> Context {
 }
 
 fn values_of(record: &Record, value_type: ValueType, now: WallTime) -> Vec<Sibling> {
-    let plain = |value| Sibling {
+    let plain = |value, expires_ms| Sibling {
         value,
         attributes: None,
+        expires_ms: Some(expires_ms).filter(|at| *at > 0),
     };
     match value_type {
         ValueType::Bytes => siblings_of(record, now),
         ValueType::Set => set::elements(record, now)
             .into_iter()
-            .cloned()
-            .map(plain)
+            .map(|(element, expires_ms)| plain(element.clone(), expires_ms))
             .collect(),
         ValueType::Counter => counter::total(record, now)
-            .map(|total| plain(total.to_string().into()))
+            .zip(counter::expiry(record, now))
+            .map(|(total, expires_ms)| plain(total.to_string().into(), expires_ms))
             .into_iter()
             .collect(),
     }

@@ -12,9 +12,17 @@ pub(super) fn terms_of<C>(
     bucket: &Bucket,
     now: WallTime,
 ) -> Result<Option<Box<Terms>>, RequestError> {
-    let (ttl_ms, update, context) = match &request.key_request {
+    let after = |ttl_ms| {
+        if ttl_ms == 0 {
+            0
+        } else {
+            now.0.saturating_add(ttl_ms)
+        }
+    };
+    let (expires_ms, update, context) = match &request.key_request {
         KeyRequest::Put(put) => (
-            put.ttl_ms.unwrap_or(bucket.ttl_ms),
+            put.expires_ms
+                .unwrap_or_else(|| after(put.ttl_ms.unwrap_or(bucket.ttl_ms))),
             put.update,
             &put.context,
         ),
@@ -31,7 +39,6 @@ pub(super) fn terms_of<C>(
         (_, None, None) => is_put.then_some("put"),
         (_, _, Some(_)) => Some("with a condition"),
         (_, Some(Update::Add), _) => Some("add"),
-
         (_, Some(Update::Increment(_) | Update::MergeIncrements), _) => Some("increment"),
     };
     if let Some(operation) = operation {
@@ -46,11 +53,6 @@ pub(super) fn terms_of<C>(
     if request.repeated && matches!(update, Some(Update::Increment(_))) {
         return Err(RequestError::IncrementInDoubt);
     }
-    let expires_ms = if ttl_ms == 0 {
-        0
-    } else {
-        now.0.saturating_add(ttl_ms)
-    };
     let is_plain = expires_ms == 0 && condition.is_none() && bucket.value_type == ValueType::Bytes;
     Ok((!is_plain).then(|| {
         Box::new(Terms {

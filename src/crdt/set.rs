@@ -2,7 +2,8 @@
 //! section 4). Each add is a version with its own dot, and a remove is a delete of the versions that its client has
 //! observed: a coordinator that observed by itself would take a later add with a late attempt.
 
-use std::collections::BTreeSet;
+use std::cmp::max_by_key;
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
@@ -10,12 +11,17 @@ use crate::failpoints::{self, PlantedBug};
 use crate::time::WallTime;
 use crate::version::{Context, Record, Version};
 
-/// The distinct elements, in byte order.
-pub fn elements(record: &Record, now: WallTime) -> BTreeSet<&Bytes> {
-    record
+/// The distinct elements, each with the latest expiry of its adds, where zero is the latest of all.
+pub fn elements(record: &Record, now: WallTime) -> BTreeMap<&Bytes, u64> {
+    let mut elements = BTreeMap::new();
+    for (element, own) in record
         .visible(now)
-        .filter_map(|version| version.bytes())
-        .collect()
+        .filter_map(|add| Some((add.bytes()?, add.extras.expires_ms)))
+    {
+        let latest = elements.entry(element).or_insert(own);
+        *latest = max_by_key(*latest, own, |expires_ms| expires_ms.wrapping_sub(1));
+    }
+    elements
 }
 
 /// The context that covers the chosen adds of one element, and no other write.

@@ -51,6 +51,7 @@ fn sibling(version: &Version) -> Option<Sibling> {
         Value::Live { bytes, attributes } => Some(Sibling {
             value: bytes.clone(),
             attributes: attributes.clone(),
+            expires_ms: version.expiry().map(|expiry| expiry.0),
         }),
         Value::Tombstone | Value::Reset(_) => None,
     }

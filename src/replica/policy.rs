@@ -30,7 +30,7 @@ use crate::message::client::RequestError;
 use crate::node::ShardId;
 use crate::store::{DiskUsage, StoredKey};
 use crate::version::{
-    ConflictRule, ContextSecret, DedupIds, Digest, Dot, Losses, Origin, Record, RecordError, Stamp,
+    ConflictRule, ContextSecret, DedupIds, Digest, Dot, Losses, Origin, Record, Stamp,
 };
 
 /// The replica's response to a command.

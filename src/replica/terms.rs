@@ -163,7 +163,7 @@ pub(super) fn resolved<'a>(
         return Ok(Cow::Borrowed(write));
     };
     let mut elements = set::elements(local, terms.now);
-    let is_new = elements.insert(element);
+    let is_new = elements.insert(element, 0).is_none();
     let (count, bytes) = (
         elements.len() as u64,
         (local.visible(terms.now).map(Version::len).sum::<usize>() + element.len()) as u64,

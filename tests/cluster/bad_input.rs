@@ -27,6 +27,7 @@ fn put(key: Bytes, value: Bytes) -> Put {
         ttl_ms: None,
         condition: None,
         update: None,
+        expires_ms: None,
     }
 }
 

@@ -79,6 +79,7 @@ fn sealed_contexts_keep_their_form() {
                 history: history(),
                 stamp: Stamp(1 << 40),
                 dedup_ids: dedup_ids(),
+                observed: None,
             },
         ),
     ];

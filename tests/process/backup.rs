@@ -26,7 +26,7 @@ fn start_node(cluster: &mut Cluster, node: u16, partitions: u32) {
     cluster.start_node_with(node, &words);
 }
 
-async fn until_complete(cluster: &mut Cluster, node: u16) {
+pub async fn until_complete(cluster: &mut Cluster, node: u16) {
     cluster.serves(node).await;
     let client = cluster.client_of(node).await;
     eventually(async || client.repair().await.ok().filter(|own| !own.is_rebuilding)).await;
@@ -41,7 +41,7 @@ pub async fn start(nodes: u16, partitions: u32) -> Cluster {
     cluster
 }
 
-async fn on(cluster: &Cluster, words: &[&str]) -> Ended {
+pub async fn on(cluster: &Cluster, words: &[&str]) -> Ended {
     run(&[words, &["-o", "json", "--endpoint", &cluster.endpoints()]].concat()).await
 }
 
@@ -156,7 +156,7 @@ async fn a_backup_under_load_with_a_node_down_has_every_acknowledged_write_and_d
     let outcome = on(&restored, &["restore", target]).await.json();
     assert_eq!(outcome["records"], report["records"]);
     let copy = restored.client().await;
-    assert!(copy.cluster().await.unwrap().paused_jobs.is_empty());
+    assert_eq!(copy.cluster().await.unwrap().restoring, None);
     assert_all_found(&copy, 3, &written).await;
     assert_absent(&copy, 3, &deleted).await;
     assert_concurrent_writes(&copy, &contested, rounds).await;
@@ -295,7 +295,11 @@ async fn an_incremental_backup_reuses_no_record_of_a_truncated_bucket() {
 }
 
 /// Runs a slow command until `has_progress`, and kills it.
-async fn interrupt(cluster: &Cluster, words: &[&str], has_progress: impl AsyncFn() -> Option<()>) {
+pub async fn interrupt(
+    cluster: &Cluster,
+    words: &[&str],
+    has_progress: impl AsyncFn() -> Option<()>,
+) {
     let mut command = program();
     command
         .args(words)
@@ -335,7 +339,7 @@ async fn a_killed_backup_and_a_killed_restore_are_resumed() {
     interrupt(
         &restored,
         &["restore", target, "--rate", "100kB"],
-        async || (!copy.cluster().await.ok()?.paused_jobs.is_empty()).then_some(()),
+        async || copy.cluster().await.ok()?.restoring.map(drop),
     )
     .await;
     assert!(

@@ -7,6 +7,7 @@
 
 mod addresses;
 mod backup;
+mod backup_beside;
 mod backup_s3;
 mod bad_input;
 mod bench;
@@ -14,6 +15,7 @@ mod blocked_extension;
 mod cluster;
 mod command;
 mod completions;
+mod copied_attributes;
 mod counter;
 mod cut_off;
 mod data_types;

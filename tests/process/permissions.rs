@@ -89,6 +89,7 @@ fn body_of(name: &str) -> Bytes {
         ttl_ms: None,
         condition: None,
         update: None,
+        expires_ms: None,
     };
     let delete = Delete {
         bucket: bucket(),

@@ -25,6 +25,7 @@ pub fn context() -> impl Strategy<Value = Context> {
             history,
             stamp: Stamp(stamp),
             dedup_ids,
+            observed: None,
         }
     })
 }

@@ -95,6 +95,7 @@ pub fn put() -> KeyRequest {
         ttl_ms: None,
         condition: None,
         update: None,
+        expires_ms: None,
     })
 }
 

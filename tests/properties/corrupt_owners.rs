@@ -7,11 +7,7 @@ use cartwheel::version::ConflictRule;
 use crate::cluster::{Cluster, Fate, Step, Weather};
 
 const PUT: fn(usize) -> Step = |via| Step::Put { via, context: None };
-const GET: fn(usize) -> Step = |via| Step::Get {
-    via,
-    context: None,
-    element: None,
-};
+const GET: fn(usize) -> Step = |via| Step::Get { via, context: None };
 const SYNC: fn(usize) -> Step = |at| Step::Commit { at, sync: true };
 
 fn cluster() -> (Cluster, [usize; 3]) {

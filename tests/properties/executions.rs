@@ -61,7 +61,7 @@ fn merged(records: &[&Record], rule: ConflictRule) -> Record {
 fn values(record: &Record) -> Vec<&[u8]> {
     let live = record.live().map(|version| match &version.value {
         Value::Live { bytes, .. } => &bytes[..],
-        Value::Tombstone => &[],
+        Value::Tombstone | Value::Reset(_) => &[],
     });
     live.collect()
 }

@@ -146,7 +146,7 @@ impl Owners {
             let values = record.versions().iter().map(|version| &version.value);
             let values = values.filter_map(|value| match value {
                 Value::Live { bytes, .. } => Some(bytes.clone()),
-                Value::Tombstone => None,
+                Value::Tombstone | Value::Reset(_) => None,
             });
             values.collect()
         });

@@ -1,6 +1,7 @@
 //! The tests of the tests: each planted bug must turn a check of the simulation red.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Mutex;
 
 use Shown::{In, InMix, With};
 use cartwheel::failpoints::{PlantedBug, plant};
@@ -36,6 +37,10 @@ const BAD_DISKS: &[Feature] = &[
 
 /// Each bug, and what shows it soonest.
 const BUGS: &[(PlantedBug, Shown)] = &[
+    (
+        PlantedBug::ForgetDeletedBuckets,
+        In(cases::data_types::of_a_recreated_bucket),
+    ),
     (PlantedBug::BeginAWindowBlindly, InMix),
     (PlantedBug::DeleteCountersByDots, InMix),
     (PlantedBug::ObserveAtEachAttempt, InMix),
@@ -435,8 +440,21 @@ kinds_of_violations! {
 }
 
 /// One test for all, because what is planted is planted for the whole process.
+/// A bug is planted in the whole process.
+static PLANTING: Mutex<()> = Mutex::new(());
+
+#[test]
+fn orphan_records_stop_neither_a_join_nor_anti_entropy() {
+    let _alone = PLANTING.lock();
+    plant(Some(PlantedBug::ForgetDeletedBuckets));
+    let reports = [1, 2].map(|seed| cases::lost_majorities::with_orphan_records(seed).run());
+    plant(None);
+    reports.iter().for_each(|report| report.assert_clean());
+}
+
 #[test]
 fn every_planted_bug_is_found_and_all_of_them_show_every_violation() {
+    let _alone = PLANTING.lock();
     let (mut unnoticed, mut shown) = (Vec::new(), BTreeSet::new());
     let chosen = std::env::var("CARTWHEEL_BUG").ok();
     let chosen = chosen.and_then(|name| PlantedBug::of_name(&name));

@@ -70,6 +70,7 @@ mod tests {
             ttl_ms: None,
             condition: None,
             update: None,
+            expires_ms: None,
         }
     }
 

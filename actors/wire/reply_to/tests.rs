@@ -9,6 +9,7 @@ fn too_many_siblings(value_len: usize) -> RequestError {
     let sibling = Sibling {
         value: Bytes::from(vec![7; value_len]),
         attributes: None,
+        expires_ms: None,
     };
     RequestError::TooManySiblings {
         siblings: 1,

@@ -5,6 +5,7 @@ use std::path::Path;
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
 use cartwheel::config::{Config, MemoryParts};
+use cartwheel::key::BucketId;
 use cartwheel::layout::LayoutState;
 use cartwheel::limits::N_DEFAULT;
 use cartwheel::store::{Family, successor};
@@ -49,14 +50,16 @@ impl<'a> LostStore<'a> {
     }
 
     /// The lost node's own bucket list: after a network partition, the cluster may use an id for another bucket.
-    pub fn buckets(&self) -> Result<Vec<Bucket>, Failure> {
-        let mut buckets = vec![Bucket::default_bucket(N_DEFAULT)];
+    /// Also returns the ids of the buckets that the node knew to be deleted.
+    pub fn buckets(&self) -> Result<(Vec<Bucket>, Vec<BucketId>), Failure> {
+        let (mut buckets, mut deleted) = (vec![Bucket::default_bucket(N_DEFAULT)], Vec::new());
         let key = Bytes::from_static(LayoutState::KEY);
         for (_, layout) in self.scan(Family::Meta, &key, &successor(&key))? {
             let layout = LayoutState::parse(&layout).map_err(|cause| refused(self.path, cause))?;
             buckets.extend(layout.epoch.metadata.buckets);
+            deleted.extend(layout.epoch.metadata.deleted);
         }
-        Ok(buckets)
+        Ok((buckets, deleted))
     }
 
     /// The next records of a partition after a stored key; empty at the partition's end.

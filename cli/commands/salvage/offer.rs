@@ -1,12 +1,15 @@
 //! Salvage of one record: compares a lost node's values with the cluster's values, and writes the missing values.
 
 use bytes::Bytes;
-use cartwheel::bucket::Bucket;
-use cartwheel::version::{
-    Attributes, Context, ContextError, ContextSecret, Record, RecordError, Value,
-};
-use cartwheel_client::{Client, Error, Object};
+use cartwheel::bucket::{Bucket, ValueType};
+use cartwheel::crdt::counter;
+use cartwheel::key::BucketId;
+use cartwheel::time::WallTime;
+use cartwheel::version::{Context, ContextError, ContextSecret, Record, RecordError};
+use cartwheel_client::{Client, Error};
 use serde::Serialize;
+
+use crate::import_export::{ItemValue, now_ms};
 
 /// Why a record was not salvaged.
 #[derive(Debug, thiserror::Error)]
@@ -15,6 +18,8 @@ pub enum OfferError {
     Corrupt(#[from] RecordError),
     #[error("the cluster has no such bucket: create it first")]
     NoBucket,
+    #[error("the lost bucket had the type {0}, and the cluster's bucket of that name has another")]
+    OtherType(ValueType),
     #[error("the cluster's context is invalid: {0}")]
     Context(#[from] ContextError),
     #[error(transparent)]
@@ -31,12 +36,16 @@ pub struct Offered {
     /// Missing values that are older than the cluster's value, in a last-writer-wins bucket.
     pub older: usize,
     pub written: usize,
+    /// Values that the cluster lacked, and that have expired.
+    pub expired: usize,
 }
 
 /// The cluster into which values are salvaged.
 pub struct Offers {
     pub client: Client,
     pub buckets: Vec<Bucket>,
+    /// The buckets that were deleted or truncated, whose records must not return.
+    pub deleted: Vec<BucketId>,
     /// Number of members that own data.
     pub owners: u8,
     pub secret: ContextSecret,
@@ -45,10 +54,11 @@ pub struct Offers {
 }
 
 impl Offers {
-    /// Salvages one record. Updates `offered` after each value, so that the counts are valid after an error too.
+    /// Salvages one record of the lost node's bucket. Updates `offered` after each value, so that the counts are valid
+    /// after an error too.
     pub async fn offer(
         &self,
-        bucket: &str,
+        lost: &Bucket,
         key: &Bytes,
         record: &Bytes,
         offered: &mut Offered,
@@ -56,19 +66,31 @@ impl Offers {
         let policy = self
             .buckets
             .iter()
-            .find(|known| known.name == bucket)
+            .find(|known| known.name == lost.name)
             .ok_or(OfferError::NoBucket)?;
-        let (found, read) = self.read(policy, key).await?;
-        offered.present = found.values.len();
-        for version in Record::decode(record)?.unseen(&read) {
-            let Some((bytes, attributes)) = unless_present(&version.value, &found) else {
+        if policy.value_type != lost.value_type {
+            return Err(OfferError::OtherType(lost.value_type));
+        }
+        let (record, (mut found, read)) = (Record::decode(record)?, self.read(policy, key).await?);
+        let now = WallTime(now_ms(&self.client));
+        offered.present = found.len();
+        offered.expired = record
+            .unseen(&read)
+            .filter(|version| version.has_expired(now))
+            .count();
+        for (value, is_older) in unseen(&record, &read, policy, now) {
+            if found.iter().any(|own| has(own, &value, policy.value_type)) {
                 continue;
-            };
-            let is_older = version.is_older(&read, policy.conflict);
+            }
             offered.missing += 1;
             offered.older += usize::from(is_older);
+            found.extend((policy.value_type == ValueType::Set).then(|| value.clone()));
             if self.writes && (self.writes_older || !is_older) {
-                self.put(bucket, key, &bytes, &attributes).await?;
+                // The put has no context: the lost value is concurrent with the cluster's current values.
+                value
+                    .put(&self.client.bucket(&policy.name), key, policy.value_type)
+                    .strict()
+                    .await?;
                 offered.written += 1;
             }
         }
@@ -76,41 +98,60 @@ impl Offers {
     }
 
     /// Reads from all owners: a newer value or a delete may be on only one of them.
-    async fn read(&self, policy: &Bucket, key: &Bytes) -> Result<(Object, Context), OfferError> {
+    async fn read(
+        &self,
+        policy: &Bucket,
+        key: &Bytes,
+    ) -> Result<(Vec<ItemValue>, Context), OfferError> {
         let get = self.client.bucket(&policy.name).get(key);
         let found = get.r(policy.n.min(self.owners)).strict().await?;
         let read = Context::open(found.context.as_bytes(), &self.secret, policy.id, key)?;
-        Ok((found, read))
-    }
-
-    /// The put has no context: the lost value is concurrent with the cluster's current values.
-    async fn put(
-        &self,
-        bucket: &str,
-        key: &Bytes,
-        bytes: &Bytes,
-        attributes: &Attributes,
-    ) -> Result<(), Error> {
-        let mut put = self.client.bucket(bucket).put(key, bytes.clone());
-        if !attributes.content_type.is_empty() {
-            put = put.content_type(&attributes.content_type);
-        }
-        for (name, value) in &attributes.metadata {
-            put = put.metadata(name, value);
-        }
-        put.strict().await.map(drop)
+        Ok((
+            found.values.into_iter().map(ItemValue::from).collect(),
+            read,
+        ))
     }
 }
 
+/// The unexpired values that a read has not seen, and whether each is older than the value that was read. The
+/// increments of a counter are one value.
+fn unseen(
+    record: &Record,
+    read: &Context,
+    policy: &Bucket,
+    now: WallTime,
+) -> Vec<(ItemValue, bool)> {
+    if policy.value_type == ValueType::Counter {
+        let value = |(_, bytes)| ItemValue {
+            bytes,
+            expires_ms: counter::expiry(record, now),
+            ..ItemValue::default()
+        };
+        return counter::unobserved(record, read, now)
+            .map(|missing| (value(missing), false))
+            .into_iter()
+            .collect();
+    }
+    let unexpired = record
+        .unseen(read)
+        .filter(|version| !version.has_expired(now));
+    unexpired
+        .filter_map(|version| {
+            Some((
+                ItemValue::of_version(version)?,
+                version.is_older(read, policy.conflict),
+            ))
+        })
+        .collect()
+}
+
 /// Compares contents, not dots: a value that an earlier salvage has written has a different dot.
-fn unless_present(value: &Value, found: &Object) -> Option<(Bytes, Attributes)> {
-    let Value::Live { bytes, attributes } = value else {
-        return None;
-    };
-    let attributes = attributes.as_deref().cloned().unwrap_or_default();
-    let is_present = found
-        .values
-        .iter()
-        .any(|own| own.bytes == bytes && own.attributes == attributes);
-    (!is_present).then(|| (bytes.clone(), attributes))
+fn has(own: &ItemValue, lost: &ItemValue, value_type: ValueType) -> bool {
+    // Zero, which is never, sorts last.
+    let end = |value: &ItemValue| value.expires_ms.unwrap_or(0).wrapping_sub(1);
+    match value_type {
+        ValueType::Bytes => own == lost,
+        ValueType::Set => own.bytes == lost.bytes && end(own) >= end(lost),
+        ValueType::Counter => false,
+    }
 }

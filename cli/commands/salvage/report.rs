@@ -14,6 +14,8 @@ pub struct Line {
     #[serde(flatten)]
     pub offered: Offered,
     pub error: Option<String>,
+    #[serde(skip)]
+    pub is_of_deleted_bucket: bool,
 }
 
 impl Line {
@@ -31,6 +33,7 @@ impl Line {
             missing,
             older,
             written,
+            ..
         } = self.offered;
         let outcome = match (&self.error, older) {
             (Some(error), _) => format!("failed: {error}"),
@@ -48,6 +51,8 @@ pub struct Report {
     missing: usize,
     written: usize,
     failed: u64,
+    expired: usize,
+    of_deleted_buckets: u64,
 }
 
 impl Report {
@@ -60,7 +65,12 @@ impl Report {
 
     /// Counts a line, and prints it unless the cluster has all values of the key.
     pub fn add(&mut self, line: &Line) -> Result<(), Failure> {
+        if line.is_of_deleted_bucket {
+            self.of_deleted_buckets += 1;
+            return Ok(());
+        }
         self.keys += 1;
+        self.expired += line.offered.expired;
         self.missing += line.offered.missing;
         self.written += line.offered.written;
         self.failed += u64::from(line.error.is_some());
@@ -87,6 +97,12 @@ impl Report {
         output::note(&format!(
             "{keys} keys compared, {missing} values missing, {written} written"
         ));
+        if self.expired > 0 || self.of_deleted_buckets > 0 {
+            output::note(&format!(
+                "skipped: {} expired values, and {} keys of deleted or truncated buckets",
+                self.expired, self.of_deleted_buckets
+            ));
+        }
         match failed {
             0 => Ok(()),
             _ => Err(Failure::Transfer {

@@ -106,6 +106,7 @@ impl PutItem {
             ttl_ms: self.ttl_ms,
             condition: None,
             update: None,
+            expires_ms: None,
         };
         if let Some(given) = self.request_id {
             message.request = write_id::of_put(given, &message);

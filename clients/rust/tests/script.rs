@@ -192,6 +192,7 @@ pub fn found(value: impl Into<Bytes>) -> Got {
         values: vec![Sibling {
             value: value.into(),
             attributes: None,
+            expires_ms: None,
         }],
         context: Bytes::from_static(b"context"),
         from_fallbacks: false,

@@ -67,6 +67,7 @@ fn put() -> ClientRequest<()> {
         ttl_ms: None,
         condition: None,
         update: None,
+        expires_ms: None,
     };
     ClientRequest {
         client: (),

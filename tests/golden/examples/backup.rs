@@ -30,6 +30,7 @@ pub fn examples() -> Vec<Example> {
         buckets: buckets(),
         users: users(),
         restoring: Some(backup()),
+        deleted: vec![cartwheel::key::BucketId(7)],
     };
     let merge = RecordMerge {
         bucket: "default".to_owned(),

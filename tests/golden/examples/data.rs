@@ -141,6 +141,7 @@ fn get_with_options() -> Get {
     Get {
         context: context(),
         options,
+        element: Some(Bytes::from_static(b"milk")),
         ..get()
     }
 }
@@ -158,10 +159,12 @@ fn siblings() -> Got {
     let plain = Sibling {
         value: Bytes::from_static(b"milk"),
         attributes: None,
+        expires_ms: None,
     };
     let described = Sibling {
         value: Bytes::new(),
         attributes: Some(attributes()),
+        expires_ms: Some(1_700_000_000_000),
     };
     Got {
         values: vec![plain, described],
@@ -194,6 +197,7 @@ pub fn put() -> Put {
         ttl_ms: None,
         condition: None,
         update: None,
+        expires_ms: None,
     }
 }
 

@@ -41,7 +41,17 @@ fn updates() -> Vec<Example> {
     };
     vec![
         request("add to a set", of(Update::Add)),
-        request("remove from a set", of(Update::Remove)),
+        request(
+            "merge the increments of a lost node",
+            of(Update::MergeIncrements),
+        ),
+        request(
+            "expire at a time",
+            Put {
+                expires_ms: Some(1_700_000_000_000),
+                ..put()
+            },
+        ),
         request(
             "subtract from a counter",
             Put {
@@ -105,6 +115,19 @@ pub fn errors() -> Vec<(&'static str, RequestError)> {
             },
         ),
         ("IncrementInDoubt", RequestError::IncrementInDoubt),
+        ("TimeUnverified", RequestError::TimeUnverified),
+        (
+            "Restoring",
+            RequestError::Restoring {
+                backup: "20260101T120000.000Z-4711".to_owned(),
+            },
+        ),
+        (
+            "BadReply",
+            RequestError::BadReply {
+                cause: "invalid type".to_owned(),
+            },
+        ),
         (
             "NotOrdered",
             RequestError::NotOrdered {

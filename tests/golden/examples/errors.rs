@@ -316,6 +316,7 @@ fn too_many_siblings() -> RequestError {
         values: vec![Sibling {
             value,
             attributes: None,
+            expires_ms: None,
         }],
         context: Bytes::from_static(b"a sealed context"),
     }
@@ -330,6 +331,7 @@ fn record_too_large() -> RequestError {
         values: vec![Sibling {
             value,
             attributes: None,
+            expires_ms: None,
         }],
         context: Bytes::from_static(b"a sealed context"),
     }
@@ -344,6 +346,7 @@ fn contexts() -> Vec<ContextError> {
         },
         ContextError::UnknownFormat { format: 2 },
         ContextError::Seal,
+        ContextError::Folded,
         ContextError::Ahead {
             claimed: 1 << 63,
             minted: 12,

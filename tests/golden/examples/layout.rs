@@ -267,6 +267,7 @@ fn epoch() -> Epoch {
                 change: JobChange::Pause,
                 request: 4711,
             }),
+            commands: vec![4711],
         },
     }
 }

@@ -109,6 +109,7 @@ fn put() -> Put {
         ttl_ms: None,
         condition: None,
         update: None,
+        expires_ms: None,
     }
 }
 
@@ -153,6 +154,7 @@ fn got() -> Got {
     let value = Sibling {
         value: Bytes::from_static(b"milk"),
         attributes: attributes(),
+        expires_ms: None,
     };
     Got {
         values: vec![value],

@@ -22,17 +22,9 @@ pub struct Seen {
 /// What a client asked for.
 #[derive(Clone, Debug)]
 pub enum Wanted {
-    Put {
-        value: Value,
-        seen: Seen,
-    },
-    Delete {
-        seen: Seen,
-    },
-    Get {
-        must_see: BTreeSet<Value>,
-        element: None,
-    },
+    Put { value: Value, seen: Seen },
+    Delete { seen: Seen },
+    Get { must_see: BTreeSet<Value> },
 }
 
 /// A request and its fate.
@@ -145,10 +137,7 @@ impl Clients {
                 self.seen.push(seen);
                 BTreeSet::new()
             }
-            Wanted::Get {
-                must_see,
-                element: None,
-            } => {
+            Wanted::Get { must_see } => {
                 let got: Got = decode(Get::KIND, body).expect("a get's answer");
                 let values: Vec<Value> = got
                     .values

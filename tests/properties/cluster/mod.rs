@@ -145,11 +145,7 @@ impl Cluster {
                     self.delete(*via, seen);
                 }
             }
-            Step::Get {
-                via,
-                context,
-                element: None,
-            } => {
+            Step::Get { via, context } => {
                 let seen = context.as_ref().and_then(|index| self.seen(index));
                 self.get(*via, seen.unwrap_or_default(), QuorumOptions::default());
             }
@@ -291,6 +287,7 @@ impl Cluster {
             ttl_ms: None,
             condition: None,
             update: None,
+            expires_ms: None,
         });
         if !target(&self.around.ring)
             .owners()
@@ -350,14 +347,7 @@ impl Cluster {
             ConflictRule::Lww => BTreeSet::new(),
             _ => self.clients.told(),
         };
-        self.ask(
-            via,
-            key_request,
-            Wanted::Get {
-                must_see,
-                element: None,
-            },
-        );
+        self.ask(via, key_request, Wanted::Get { must_see });
     }
 
     fn ask(&mut self, via: usize, key_request: KeyRequest, wanted: Wanted) {

@@ -16,11 +16,7 @@ pub enum Step {
     /// A client deletes what a context covers.
     Delete { via: usize, context: Index },
     /// A client reads.
-    Get {
-        via: usize,
-        context: Option<Index>,
-        element: None,
-    },
+    Get { via: usize, context: Option<Index> },
     /// A message arrives.
     Deliver(Index),
     /// A message arrives, and will arrive again.
@@ -70,7 +66,7 @@ fn calm() -> impl Strategy<Value = Step> {
         3 => put.prop_map(|(via, context)| Step::Put { via, context }),
         1 => (place(), any::<Index>()).prop_map(|(via, call)| Step::Retry { via, call }),
         1 => (place(), any::<Index>()).prop_map(|(via, context)| Step::Delete { via, context }),
-        6 => get.prop_map(|(via, context)| Step::Get { via, context, element: None }),
+        6 => get.prop_map(|(via, context)| Step::Get { via, context }),
         40 => any::<Index>().prop_map(Step::Deliver),
         20 => (place(), prop::bool::weighted(0.8)).prop_map(|(at, sync)| Step::Commit { at, sync }),
         2 => (0_u64..40).prop_map(|ms| Step::Wait { ms }),

@@ -97,7 +97,7 @@ impl World {
                     self.delete(*at, &seen, *tick);
                 }
             }
-            Step::Get { at, element: None } => self.seen.push(self.replicas[*at].get()),
+            Step::Get { at } => self.seen.push(self.replicas[*at].get()),
             Step::Send { from, to } => {
                 let (record, facts) = self.replicas[*from].copy();
                 self.replicas[*to].merge(&record, &facts, self.rule);

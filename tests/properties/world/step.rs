@@ -27,7 +27,7 @@ pub enum Step {
         tick: u64,
     },
     /// A client reads.
-    Get { at: usize, element: None },
+    Get { at: usize },
     /// One replica's record reaches another.
     Send { from: usize, to: usize },
     /// A record is kept as it is.
@@ -70,7 +70,7 @@ fn step() -> impl Strategy<Value = Step> {
     prop_oneof![
         4 => put.prop_map(|(at, context, tick)| Step::Put { at, context, tick }),
         1 => delete.prop_map(|(at, context, tick)| Step::Delete { at, context, tick }),
-        3 => place().prop_map(|at| Step::Get { at, element: None }),
+        3 => place().prop_map(|at| Step::Get { at }),
         4 => (place(), place()).prop_map(|(from, to)| Step::Send { from, to }),
         2 => place().prop_map(|of| Step::Copy { of }),
         2 => (any::<Index>(), place()).prop_map(|(copy, to)| Step::Replay { copy, to }),

@@ -96,6 +96,41 @@ pub fn whose_fallbacks_have_newer_writes(seed: u64) -> Simulation {
         .at_most(secs(300))
 }
 
+/// A bucket is deleted while an owner lacks its records, and then a node joins. With the bug `ForgetDeletedBuckets` the
+/// records are orphans, as those of a bucket that a forced layout change has lost.
+#[allow(dead_code, reason = "only the tests of planted bugs run it")]
+pub fn with_orphan_records(seed: u64) -> Simulation {
+    Simulation::from_seed(seed)
+        .named("orphan records")
+        .joining(1)
+        .configure(|config| config.ring.partitions = 8)
+        .client("alice", |cluster| async move {
+            cluster.until(secs(6)).await;
+            let client = cluster.client_of([1], 4).await;
+            let client = client.unrecorded();
+            client
+                .create_bucket(Bucket {
+                    name: "lost".to_owned(),
+                    ..Bucket::default_bucket(3)
+                })
+                .await?;
+            for key in 0..20 {
+                client.bucket("lost").put(key.to_string(), "value").await?;
+            }
+            client.delete_bucket("lost").await?;
+            shop(&cluster, "milk").await?;
+            cluster.until(secs(20)).await;
+            join(client, [4]).await?;
+            let epoch = client.force_layout().await?.epoch;
+            settle(&cluster, client, epoch).await?;
+            cluster.sleep(secs(30)).await;
+            Ok(())
+        })
+        .at(secs(5), Fault::Crash(vec![3]))
+        .at(secs(15), Fault::Restart(vec![3]))
+        .at_most(secs(200))
+}
+
 /// Puts into some carts, and replaces what was there.
 async fn shop(cluster: &Cluster, item: &'static str) -> ClientResult {
     let carts = cluster.client_of([1], 8).await.bucket();

@@ -77,6 +77,9 @@ pub struct Sibling {
     pub value: Bytes,
     /// The value's content type and metadata, if the put included any.
     pub attributes: Option<Box<Attributes>>,
+    /// When the value expires, in milliseconds since 1970; `None` if it never does.
+    #[serde(default)]
+    pub expires_ms: Option<u64>,
 }
 
 /// The values of a key: none if the key does not exist, several if the key has siblings. The values of a set are its
@@ -121,6 +124,9 @@ pub struct Put {
     /// The operation on a set or a counter; `None` in other buckets.
     #[serde(default)]
     pub update: Option<Update>,
+    /// When the value expires, in milliseconds since 1970; zero is never. Overrides `ttl_ms`.
+    #[serde(default)]
+    pub expires_ms: Option<u64>,
 }
 
 /// The condition of a write. One owner decides for a key, so in a healthy cluster one of many racing writes wins. Across
@@ -138,7 +144,6 @@ pub enum Condition {
 pub enum Update {
     /// Adds the put's value to a set.
     Add,
-
     /// Adds a number to a counter. An increment that may have been applied is never applied again.
     Increment(i64),
     /// Adds the increments that `cartwheel salvage` has found on a lost node. Merging the same value again changes nothing.

@@ -1,0 +1,145 @@
+//! Backups and restores beside the commands of operators and the requests of clients.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use cartwheel::message::client::{MetadataExport, SliceRead, SliceWrite};
+use cartwheel_client::{Client, RequestError};
+use tokio::time::sleep;
+
+use crate::backup::{interrupt, keys, on, put_all, start, until_complete};
+use crate::cluster::{Cluster, directory};
+use crate::command::run;
+use crate::secure::eventually;
+use crate::writer::assert_all_found;
+
+async fn is_restoring(client: &Client) -> Option<()> {
+    client
+        .ask(&MetadataExport {})
+        .await
+        .ok()?
+        .restoring
+        .map(drop)
+}
+
+#[tokio::test]
+async fn gc_and_clients_wait_for_a_restore_whatever_the_operator_resumes() {
+    let (original, repository, keys) = (start(1, 64).await, directory(), keys("key", 600));
+    let target = repository.path().to_str().unwrap();
+    put_all(&original.client().await.bucket("default"), &keys).await;
+    on(&original, &["backup", target]).await.ok();
+    let mut restored = Cluster::planned_of(3);
+    for node in 1..=3 {
+        let settings = [
+            "ring.partitions=64",
+            "repair.interval_ms=200",
+            "repair.max_write_age_ms=1000",
+        ];
+        restored.start_node_with(node, &settings.map(|setting| ["--set", setting]).concat());
+    }
+    for node in 1..=3 {
+        until_complete(&mut restored, node).await;
+    }
+    let copy = restored.client().await;
+    let operator = async {
+        eventually(async || is_restoring(&copy).await).await;
+        on(&restored, &["jobs", "resume", "gc"]).await.ok();
+        let (health, bucket) = (on(&restored, &["health"]).await, copy.bucket("default"));
+        let get = bucket
+            .get("key-1")
+            .timeout(Duration::from_millis(500))
+            .await;
+        (health, get, on(&restored, &["jobs"]).await.ok())
+    };
+    let words = ["restore", target, "--rate", "15kB"];
+    let (outcome, (health, get, jobs)) = tokio::join!(on(&restored, &words), operator);
+    assert_eq!(outcome.json()["records"], 600);
+    assert_all_found(&copy, 3, &keys).await;
+    assert!(health.stdout.contains("restoring") && health.stdout.contains("unavailable"));
+    assert!(matches!(
+        get.unwrap_err().refusal(),
+        Some(RequestError::Restoring { .. })
+    ));
+    assert!(!jobs.contains("paused"), "{jobs}");
+}
+
+#[tokio::test]
+async fn a_restore_does_not_end_while_the_cluster_differs_from_the_backup() {
+    let (original, restored, repository) = (start(1, 16).await, start(1, 16).await, directory());
+    let (target, client, copy) = (
+        repository.path().to_str().unwrap(),
+        original.client().await,
+        restored.client().await,
+    );
+    put_all(&client.bucket("default"), &keys("key", 200)).await;
+    on(&original, &["backup", target]).await.ok();
+    put_all(&client.bucket("default"), &keys("later", 200)).await;
+    let n = client.buckets().await.unwrap()[0].n;
+    let read = SliceRead {
+        partition: 0,
+        n,
+        leaves: (0, 1024),
+        after: Bytes::new(),
+        bytes_max: u32::MAX,
+    };
+    let foreign = SliceWrite {
+        partition: 0,
+        n,
+        records: client.ask(&read).await.unwrap().records,
+    };
+    let refused = client.ask(&foreign).await.unwrap_err();
+    assert!(
+        refused.to_string().contains("only during a restore"),
+        "{refused}"
+    );
+
+    interrupt(
+        &restored,
+        &["restore", target, "--rate", "10kB"],
+        async || is_restoring(&copy).await,
+    )
+    .await;
+    copy.ask(&foreign).await.unwrap();
+    let error = on(&restored, &["restore", target, "--resume"])
+        .await
+        .failed(3);
+    assert!(error.contains("differs from the backup"), "{error}");
+    assert!(is_restoring(&copy).await.is_some());
+}
+
+#[tokio::test]
+async fn a_backup_fails_if_a_bucket_is_truncated_and_loaded_again_meanwhile() {
+    let (original, repository, keys) = (start(1, 64).await, directory(), keys("key", 400));
+    let (target, carts) = (
+        repository.path().to_str().unwrap(),
+        original.client().await.bucket("carts"),
+    );
+    on(&original, &["bucket", "create", "carts"]).await.ok();
+    put_all(&carts, &keys).await;
+    let operator = async {
+        while run(&["backup", "list", target])
+            .await
+            .stdout
+            .matches("unfinished")
+            .count()
+            == 0
+        {
+            sleep(Duration::from_millis(50)).await;
+        }
+        on(&original, &["bucket", "truncate", "carts", "--yes"])
+            .await
+            .ok();
+        put_all(&carts, &keys).await;
+    };
+    let words = ["backup", target, "--rate", "15kB"];
+    let (backup, ()) = tokio::join!(on(&original, &words), operator);
+    assert!(
+        backup
+            .failed(3)
+            .contains("\"carts\" was truncated or deleted")
+    );
+    assert_eq!(
+        on(&original, &["backup", target]).await.json()["records"],
+        400
+    );
+}
