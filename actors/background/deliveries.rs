@@ -84,7 +84,9 @@ impl NodeContext {
     ) -> StepReport {
         let credits = Arc::new(Semaphore::new(at_once.into()));
         let hints: Vec<_> = hints.collect();
-        let gone = self.gone(hints.iter().map(|hint| hint.key.bucket())).await;
+        let gone = self
+            .gone(hints.iter().map(|hint| hint.key.bucket()), None)
+            .await;
         let hand_offs = hints.into_iter().map(async |hint| {
             if gone.contains(&hint.key.bucket()) {
                 let _credit = credits.acquire().await.ok()?;

@@ -3,16 +3,21 @@
 use std::collections::BTreeSet;
 
 use cartwheel::key::BucketId;
-use cartwheel::membership::MemberState;
 use cartwheel::message::layout::LayoutPull;
-use futures::future::try_join_all;
+use cartwheel::node::NodeId;
 
 use super::context::NodeContext;
 use super::exchange::REPLY_TIMEOUT;
+use crate::cluster::AskForBuckets;
 
 impl NodeContext {
-    /// Those of these buckets whose records no client can ever read: deleted buckets, and buckets that no member knows.
-    pub(super) async fn gone(&self, buckets: impl Iterator<Item = BucketId>) -> BTreeSet<BucketId> {
+    /// Those of these buckets whose records no client can ever read: deleted buckets, and buckets that neither a
+    /// majority of the members nor the `sender` of the records knows.
+    pub(super) async fn gone(
+        &self,
+        buckets: impl Iterator<Item = BucketId>,
+        sender: Option<NodeId>,
+    ) -> BTreeSet<BucketId> {
         let ring = self.ring();
         let (mut gone, mut unknown): (BTreeSet<_>, BTreeSet<_>) = buckets
             .filter(|id| ring.bucket_of(*id).is_none())
@@ -20,23 +25,32 @@ impl NodeContext {
         if unknown.is_empty() {
             return gone;
         }
-        // Every member is asked, since the only one that has learned of a new bucket may have acknowledged writes.
-        let members = self.members.current();
-        let peers = members
-            .list()
-            .iter()
-            .filter(|peer| peer.node != self.node && peer.command.state != MemberState::Removed);
-        let pulls = peers.map(|peer| self.peers.call_within(peer.node, LayoutPull, REPLY_TIMEOUT));
-        let Ok(layouts) = try_join_all(pulls).await else {
+        // A node stores records only of buckets that it knows, so the sender may be the first to know a new bucket.
+        if let Some(sender) = sender {
+            let Ok(layout) = self
+                .peers
+                .call_within(sender, LayoutPull, REPLY_TIMEOUT)
+                .await
+            else {
+                return gone;
+            };
+            unknown.retain(|id| {
+                layout
+                    .epoch
+                    .metadata
+                    .buckets
+                    .iter()
+                    .all(|bucket| bucket.id != *id)
+            });
+        }
+        if !matches!(
+            self.shards.unknown.buckets.ask.send(AskForBuckets).await,
+            Ok(Ok(()))
+        ) {
             return gone;
-        };
+        }
         let ring = self.ring();
-        let known = layouts
-            .iter()
-            .flat_map(|layout| &layout.epoch.metadata.buckets);
-        unknown.retain(|id| {
-            ring.bucket_of(*id).is_none() && known.clone().all(|bucket| bucket.id != *id)
-        });
+        unknown.retain(|id| ring.bucket_of(*id).is_none());
         if !unknown.is_empty() {
             tracing::warn!(buckets = ?unknown, "skipping the records of buckets that no member knows");
         }

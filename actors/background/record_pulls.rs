@@ -145,7 +145,7 @@ impl NodeContext {
             pulled.requests = Some(reply.requests);
             pulled.bytes += bytes_of(&reply.records);
             pulling.take(&reply, self.partition_bits())?;
-            self.merge(reply.records, exchange, pulled).await;
+            self.merge(peer, reply.records, exchange, pulled).await;
         }
         pulled.is_whole &= pulling.is_whole();
         let mut doubtful = pulling.doubtful(self.partition_bits());
@@ -153,7 +153,7 @@ impl NodeContext {
         let nothing = Record::new().encode();
         let obsolete = std::mem::take(&mut doubtful.obsolete).into_iter();
         let obsolete = obsolete.map(|key| (key.as_bytes().clone(), nothing.clone()));
-        self.merge(obsolete.collect(), exchange, pulled).await;
+        self.merge(peer, obsolete.collect(), exchange, pulled).await;
         Ok(doubtful)
     }
 
@@ -180,13 +180,17 @@ impl NodeContext {
     /// Merges records of a peer into the replicas, and waits until the records are written.
     async fn merge(
         &self,
+        peer: NodeId,
         mut records: Vec<(Bytes, Bytes)>,
         exchange: &Exchange,
         pulled: &mut Pulled,
     ) {
         let bucket = |key: &Bytes| Some(StoredKey::parse(key.clone()).ok()?.bucket());
         let gone = self
-            .gone(records.iter().filter_map(|(key, _)| bucket(key)))
+            .gone(
+                records.iter().filter_map(|(key, _)| bucket(key)),
+                Some(peer),
+            )
             .await;
         records.retain(|(key, _)| bucket(key).is_none_or(|bucket| !gone.contains(&bucket)));
         let actions = records.iter().cloned().filter_map(|(key, record)| {
