@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cartwheel::cluster::CancelError;
+use cartwheel::cluster::{CancelError, CommandId};
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::message::client::{ClusterDescription, RequestError};
 use cartwheel::message::layout::CancelVote;
@@ -14,10 +14,18 @@ use crate::cluster::{Follow, VOTE_TIMEOUT};
 
 impl MetadataAdmin {
     /// The old members vote that the change is never confirmed, and then choose the epoch that undoes it.
-    pub(super) async fn cancel(self, wait: Duration) -> Result<ClusterDescription, RequestError> {
+    pub(super) async fn cancel(
+        self,
+        command: CommandId,
+        wait: Duration,
+    ) -> Result<ClusterDescription, RequestError> {
         let layouts = &self.layouts;
         layouts.exchange_members().await?;
         let ring = layouts.ring.current();
+        // A late attempt must not cancel the next change.
+        if ring.has_applied(command.request) {
+            return Ok(layouts.describe());
+        }
         ring.check_cancellable()?;
         self.vote_to_cancel(&ring).await?;
         let epoch = ring.layout().view().epoch;
@@ -30,7 +38,9 @@ impl MetadataAdmin {
                 .await;
         }
         let ring = self
-            .decide(self.deadlines(wait), |ring| Ok(ring.cancellation(epoch)?))
+            .decide(self.deadlines(wait), |ring| {
+                ring.with_command(command, || Ok(ring.cancellation(epoch)?))
+            })
             .await?;
         let unstaged = ring.unstaged(layouts.members.current().list());
         let added = layouts.members.add(unstaged).await;

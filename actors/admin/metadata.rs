@@ -50,7 +50,10 @@ impl MetadataAdmin {
             async move { Ok(buckets) }
         });
         let own = self.clone();
-        router.route_within(move |LayoutCancel {}, wait| own.clone().cancel(wait));
+        router.route_command(move |LayoutCancel { request }, wait, is_repeated| {
+            own.clone()
+                .cancel(own.command_id(request, is_repeated), wait)
+        });
         let own = self.clone();
         router.route_command(move |change: JobsChange, wait, is_repeated| {
             own.clone()

@@ -83,8 +83,8 @@ enum Action {
     Commit(Commit),
     /// Cancel the running rebalance: the old owners keep the data, and staged changes are dropped
     ///
-    /// Cancelling needs half of the old members, and none of the new members. Cancelling is refused once the new owners
-    /// have received all data.
+    /// Cancelling needs a majority of the old members, and none of the new members. Cancelling is refused once the new
+    /// owners have received all data.
     Cancel,
 }
 

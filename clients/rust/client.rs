@@ -216,9 +216,12 @@ impl Client {
     }
 
     /// Cancels the running layout change: the old owners keep the data. Cancelling is refused once reads may have
-    /// switched to the new owners, and while fewer than half of the old members reply.
+    /// switched to the new owners, and without a majority of the old members.
     pub async fn cancel_layout(&self) -> Result<ClusterDescription, Error> {
-        self.ask(&LayoutCancel {}).await
+        self.ask(&LayoutCancel {
+            request: self.command_id(),
+        })
+        .await
     }
 
     /// Commits the next layout, which starts a rebalance. The commit is refused if a node that gains partitions is

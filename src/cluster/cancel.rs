@@ -69,7 +69,7 @@ pub enum CancelError {
     Irreversible { epoch: u64 },
     /// The outcome depends on members that did not reply.
     #[error(
-        "{cancelled} of the {voters} old members have cancelled, but at least half must, and {silent} did not reply: start these members or force-remove them with `cluster remove`, then cancel again"
+        "{cancelled} of the {voters} old members have cancelled, and {silent} did not reply, but a majority must: start these members or force-remove them with `cluster remove`, then cancel again"
     )]
     TooFew {
         /// The members that have voted to cancel.
@@ -138,7 +138,8 @@ impl Ring {
                 epoch: self.layout.view().epoch,
             });
         }
-        if 2 * cancelled < voters {
+        // Half of the votes prevent a confirmation, and the Paxos that follows needs a majority.
+        if 2 * cancelled < voters || 2 * (cancelled + confirmed) <= voters {
             let silent = voters - cancelled - confirmed;
             return Err(CancelError::TooFew {
                 cancelled,

@@ -43,7 +43,7 @@ fn of_clients() -> Vec<Example> {
         request("that admits a node", change),
         reply::<MemberChange>("one member", cluster()),
         reply::<Cluster>("one member, while a change is open", cluster()),
-        request("without fields", LayoutCancel {}),
+        request("with an id", LayoutCancel { request: 4711 }),
         reply::<LayoutCancel>("one member", cluster()),
         request("of what is staged", LayoutPlan { force: false }),
         reply::<LayoutPlan>("a second node gets half", planned()),

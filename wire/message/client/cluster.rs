@@ -126,7 +126,11 @@ pub struct LayoutPlan {
 /// Cancels the current layout change: the old owners keep the data, and staged changes are dropped.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct LayoutCancel {}
+pub struct LayoutCancel {
+    /// A random number that is the same in all attempts of the command, so that it takes effect once; zero for none.
+    #[serde(default)]
+    pub request: u64,
+}
 
 /// Starts a layout change. The members choose one layout by Paxos, and the reply describes that layout.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
