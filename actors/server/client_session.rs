@@ -182,11 +182,11 @@ impl Session {
         frame: &Frame,
         requests: &mut RequestBatch<'_>,
     ) {
-        if let Err(error) =
-            self.services
-                .auth
-                .authorize(&self.caller, frame.kind, Some(key_request.bucket()))
-        {
+        if let Err(error) = self.services.auth.authorize(
+            &self.caller,
+            key_request.kind_for_role(),
+            Some(key_request.bucket()),
+        ) {
             return reply_to.reply(Err(error));
         }
         requests.push(ClientRequest {

@@ -170,7 +170,11 @@ impl Gateway {
         repeated: bool,
         timeout_ms: u32,
     ) -> Result<ClientReply, RequestError> {
-        self.authorize(caller, key_request.kind(), Some(key_request.bucket()))?;
+        self.authorize(
+            caller,
+            key_request.kind_for_role(),
+            Some(key_request.bucket()),
+        )?;
         // This may be the first attempt, which must not be acknowledged if it has lost: the caller must see `Outranked`.
         let is_lww = |ring: &Ring| {
             ring.bucket(key_request.bucket())

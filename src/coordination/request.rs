@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use crate::message::client::{Condition, Delete, Get, Put, RequestError};
+use crate::message::client::{RecordMerge, Update};
 use crate::message::replica::Forward;
 use crate::message::{Kind, Message, decode, encode};
 use crate::node::NodeId;
@@ -80,6 +81,14 @@ impl KeyRequest {
             Self::Get(_) => Get::KIND,
             Self::Put(_) => Put::KIND,
             Self::Delete(_) => Delete::KIND,
+        }
+    }
+
+    /// The kind of message whose role the request needs. Raw increments could hide the later increments of others.
+    pub fn kind_for_role(&self) -> Kind {
+        match self {
+            Self::Put(put) if put.update == Some(Update::MergeIncrements) => RecordMerge::KIND,
+            _ => self.kind(),
         }
     }
 

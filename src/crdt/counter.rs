@@ -25,6 +25,18 @@ use crate::version::{
 /// No dot has the counter zero, so it marks a base among the runs.
 const BASE: u64 = 0;
 
+/// The progress by which a reader covers a base that does not exist yet. A base itself has the progress 1.
+const FUTURE_BASE: u64 = 2;
+
+/// The cluster has folded a counter, so the increments of a lost node can't be told from those that it has counted.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "the cluster has folded this counter since: compare it with the lost node's total of {total}, and add the difference"
+)]
+pub struct FoldedSince {
+    pub total: i128,
+}
+
 /// The replica that changes a counter.
 pub trait Owner {
     /// The origin of the next dot.
@@ -59,7 +71,13 @@ pub fn observed(record: &Record) -> Bytes {
     let mut observed = Shares::of(record.versions()).all_deleted();
     // A concurrent fold may replace the names that this reader has seen.
     if let Some(base) = base_of(record.live().filter(|version| is_fold(version))) {
-        observed.delete(base, Progress { last: 1, total: 0 });
+        observed.delete(
+            base,
+            Progress {
+                last: FUTURE_BASE,
+                total: 0,
+            },
+        );
     }
     observed.to_bytes()
 }
@@ -164,7 +182,11 @@ pub fn delete(
 }
 
 /// The increments of a lost node's record that a read of the cluster has not observed: their sum, and a value for [`merge`].
-pub fn unobserved(lost: &Record, read: &Context, now: WallTime) -> Option<(i128, Bytes)> {
+pub fn unobserved(
+    lost: &Record,
+    read: &Context,
+    now: WallTime,
+) -> Result<Option<(i128, Bytes)>, FoldedSince> {
     let unseen = Shares::of(
         lost.unseen(read)
             .filter(|version| !version.has_expired(now)),
@@ -175,6 +197,10 @@ pub fn unobserved(lost: &Record, read: &Context, now: WallTime) -> Option<(i128,
         .as_deref()
         .and_then(Shares::parse)
         .unwrap_or_default();
+    let known = Shares::of(lost.versions()).all_deleted().deleted;
+    let is_folded = observed.deleted.iter().any(|(origin, (first, progress))| {
+        *first == BASE && progress.last != FUTURE_BASE && !known.contains_key(origin)
+    });
     let both = missing.clone().join(observed);
     missing
         .runs
@@ -182,10 +208,15 @@ pub fn unobserved(lost: &Record, read: &Context, now: WallTime) -> Option<(i128,
     missing
         .deleted
         .retain(|origin, _| missing.runs.keys().any(|run| run.origin == *origin));
-    Some((both.total()?, missing.to_bytes()))
+    match both.total() {
+        Some(_) if is_folded => Err(FoldedSince {
+            total: total(lost, now).unwrap_or(0),
+        }),
+        sum => Ok(sum.map(|sum| (sum, missing.to_bytes()))),
+    }
 }
 
-/// Adds runs under their own names, so that they count once however often they are merged. `None` if the value is
+/// Adds runs under their own names, so that they count once until a fold replaces the names. `None` if the value is
 /// malformed.
 pub fn merge(
     record: &mut Record,
@@ -193,7 +224,7 @@ pub fn merge(
     expires_ms: u64,
     owner: &mut impl Owner,
 ) -> Option<Dot> {
-    let shares = Shares::parse(value)?;
+    let shares = Shares::parse(value).filter(|shares| !shares.runs.is_empty())?;
     let is_foreign = |origin: &Origin| *origin != owner.origin();
     if !shares
         .runs

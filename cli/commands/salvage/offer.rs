@@ -23,6 +23,8 @@ pub enum OfferError {
     #[error("the cluster's context is invalid: {0}")]
     Context(#[from] ContextError),
     #[error(transparent)]
+    Folded(#[from] counter::FoldedSince),
+    #[error(transparent)]
     Request(#[from] Error),
 }
 
@@ -38,6 +40,9 @@ pub struct Offered {
     pub written: usize,
     /// Values that the cluster lacked, and that have expired.
     pub expired: usize,
+    /// The sum of the increments that a counter lacked, as decimal text.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sum: Option<String>,
 }
 
 /// The cluster into which values are salvaged.
@@ -78,7 +83,24 @@ impl Offers {
             .unseen(&read)
             .filter(|version| version.has_expired(now))
             .count();
-        for (value, is_older) in unseen(&record, &read, policy, now) {
+        let unseen = if policy.value_type == ValueType::Counter {
+            let (sum, increments) = counter::unobserved(&record, &read, now)?.unzip();
+            offered.sum = sum.map(|sum| sum.to_string());
+            let expires_ms = counter::expiry(&record, now);
+            Vec::from_iter(increments.map(|bytes| {
+                (
+                    ItemValue {
+                        bytes,
+                        expires_ms,
+                        ..ItemValue::default()
+                    },
+                    false,
+                )
+            }))
+        } else {
+            unseen(&record, &read, policy, now)
+        };
+        for (value, is_older) in unseen {
             if found.iter().any(|own| has(own, &value, policy.value_type)) {
                 continue;
             }
@@ -113,25 +135,13 @@ impl Offers {
     }
 }
 
-/// The unexpired values that a read has not seen, and whether each is older than the value that was read. The
-/// increments of a counter are one value.
+/// The unexpired values that a read has not seen, and whether each is older than the value that was read.
 fn unseen(
     record: &Record,
     read: &Context,
     policy: &Bucket,
     now: WallTime,
 ) -> Vec<(ItemValue, bool)> {
-    if policy.value_type == ValueType::Counter {
-        let value = |(_, bytes)| ItemValue {
-            bytes,
-            expires_ms: counter::expiry(record, now),
-            ..ItemValue::default()
-        };
-        return counter::unobserved(record, read, now)
-            .map(|missing| (value(missing), false))
-            .into_iter()
-            .collect();
-    }
     let unexpired = record
         .unseen(read)
         .filter(|version| !version.has_expired(now));

@@ -40,7 +40,17 @@ impl Line {
             (None, 0) => format!("{present} present, {missing} missing, {written} written"),
             (None, _) => format!("{present} present, {older} missing but older, {written} written"),
         };
-        format!("{}\t{}\t{outcome}", self.bucket, self.key)
+        let sum = self
+            .offered
+            .sum
+            .as_ref()
+            .map(|sum| format!(" (a sum of {sum})"));
+        format!(
+            "{}\t{}\t{outcome}{}",
+            self.bucket,
+            self.key,
+            sum.unwrap_or_default()
+        )
     }
 }
 

@@ -234,16 +234,39 @@ fn the_increments_of_a_lost_node_count_once_however_often_they_are_merged() {
     cluster.merge(&lost);
     lost.add(20);
     cluster.add(3);
-    let (sum, value) = unobserved(&lost.record, &cluster.context(), NOW).unwrap();
+    let (sum, value) = unobserved(&lost.record, &cluster.context(), NOW)
+        .unwrap()
+        .unwrap();
     for _ in 0..2 {
         merge(&mut cluster.record, &value, 0, &mut cluster.minter).unwrap();
         assert_eq!((sum, cluster.total()), (20, Some(123)));
     }
-    assert_eq!(unobserved(&lost.record, &cluster.context(), NOW), None);
+    assert_eq!(unobserved(&lost.record, &cluster.context(), NOW), Ok(None));
     assert_eq!(
         merge(&mut cluster.record, b"no shares", 0, &mut cluster.minter),
         None
     );
+}
+
+#[test]
+fn the_increments_of_a_lost_node_are_not_merged_once_their_run_is_in_a_base() {
+    let (mut lost, mut cluster) = (Replica::new(1), Replica::new(2));
+    lost.add(1000);
+    cluster.merge(&lost);
+    lost.add(1);
+    for origin in 3..3 + 4 * COUNTER_VERSIONS_MAX as u64 {
+        let mut restarted = Replica::new(origin);
+        restarted.merge(&cluster);
+        restarted.minter.settled = cluster.record.history().clone();
+        restarted.add(0);
+        cluster = restarted;
+        let missing = unobserved(&lost.record, &cluster.context(), NOW);
+        assert!(
+            matches!(missing, Ok(Some((1, _))) | Err(FoldedSince { total: 1001 })),
+            "{missing:?}"
+        );
+    }
+    assert!(unobserved(&lost.record, &cluster.context(), NOW).is_err());
 }
 
 #[test]

@@ -146,7 +146,7 @@ pub enum Update {
     Add,
     /// Adds a number to a counter. An increment that may have been applied is never applied again.
     Increment(i64),
-    /// Adds the increments that `cartwheel salvage` has found on a lost node. Merging the same value again changes nothing.
+    /// Adds the increments that `cartwheel salvage` has found on a lost node. Needs the role `admin`.
     MergeIncrements,
 }
 
