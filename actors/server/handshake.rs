@@ -204,6 +204,7 @@ fn welcome(services: &Services, peer: Option<NodeId>, version: u16) -> Welcome {
         credits: SESSION_REQUESTS_MAX,
         frame_limit: CLIENT_FRAME_LEN_MAX,
         time_ms: services.cluster_clock.now().0,
+        time_unverified: services.cluster_clock.verified().is_none(),
         state: services.rebuild.state(),
         remembered: peer.and_then(|peer| services.rebuild.remembered(peer)),
     }

@@ -252,7 +252,7 @@ impl Client {
         &self.0
     }
 
-    /// An estimate of the cluster time, by which values expire; `None` until a node has told its time.
+    /// An estimate of the cluster time, by which values expire; `None` until a node with a verified time was connected.
     pub fn cluster_time(&self) -> Option<SystemTime> {
         UNIX_EPOCH.checked_add(Duration::from_millis(self.0.exchange().clock().time_ms()?))
     }

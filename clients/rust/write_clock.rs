@@ -17,6 +17,8 @@ struct State {
     /// The last cluster time that a node reported, and when it arrived. An estimate based on this time is never ahead.
     reading: Option<(Stamp, Instant)>,
     last: Stamp,
+    /// The last time that a majority had agreed on, and when it arrived.
+    verified: Option<(u64, Instant)>,
 }
 
 impl WriteClock {
@@ -34,14 +36,14 @@ impl WriteClock {
         self.state().last = Stamp::ZERO;
     }
 
-    /// The estimated cluster time, in milliseconds since 1970.
+    pub(crate) fn observe_verified(&self, time_ms: u64) {
+        self.state().verified = Some((time_ms, Instant::now()));
+    }
+
+    /// The verified cluster time, in milliseconds since 1970.
     pub(crate) fn time_ms(&self) -> Option<u64> {
-        let (then, at) = self.state().reading?;
-        Some(
-            then.time()
-                .0
-                .saturating_add(u64::try_from(at.elapsed().as_millis()).unwrap_or(u64::MAX)),
-        )
+        let (then, at) = self.state().verified?;
+        Some(then.saturating_add(u64::try_from(at.elapsed().as_millis()).unwrap_or(u64::MAX)))
     }
 
     /// Issues a timestamp that is higher than the timestamps of this client's earlier writes.

@@ -46,7 +46,7 @@ impl Record {
             .min()
     }
 
-    /// Deletes the expired versions. Their dots stay in the history, so every owner gets the same record, and no
+    /// Deletes the expired versions. Their dots stay in the history, so every owner gets the same versions, and no
     /// concurrent write is touched. Returns whether a version was deleted.
     pub fn expire(&mut self, now: WallTime, rule: ConflictRule) -> bool {
         let has_expired = self.versions.iter().any(|version| version.has_expired(now));

@@ -89,6 +89,9 @@ pub struct Welcome {
     pub remembered: Option<StoreAge>,
     /// The cluster time in milliseconds since 1970, from which clients stamp their writes.
     pub time_ms: u64,
+    /// True if no majority of the clocks has agreed on `time_ms`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub time_unverified: bool,
 }
 
 /// Whether a store may lack writes that an earlier store of its node had.

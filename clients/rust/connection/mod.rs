@@ -198,6 +198,7 @@ mod tests {
             frame_limit: 100,
             state: cartwheel_wire::message::hello::RebuildState::Complete,
             remembered: None,
+            time_unverified: false,
         };
         let connection = Connection::new(welcome);
         for _ in 0..2 {

@@ -69,6 +69,9 @@ impl Handshake {
         let frame = first_frame(&mut streams, &mut rest).await?;
         let welcome = welcome(&frame)?;
         self.clock.observe(welcome.time_ms);
+        if !welcome.time_unverified {
+            self.clock.observe_verified(welcome.time_ms);
+        }
         Ok(Opened {
             connection: Connection::new(welcome),
             streams,

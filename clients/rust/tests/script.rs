@@ -97,6 +97,7 @@ pub fn welcome() -> Welcome {
         frame_limit: CLIENT_FRAME_LEN_MAX,
         state: RebuildState::Complete,
         remembered: None,
+        time_unverified: false,
     }
 }
 

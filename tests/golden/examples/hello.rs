@@ -52,6 +52,7 @@ pub fn examples() -> Vec<Example> {
                 frame_limit: 10 * 1024 * 1024,
                 state: RebuildState::Complete,
                 remembered: None,
+                time_unverified: false,
             },
         ),
     ]

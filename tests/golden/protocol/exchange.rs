@@ -93,6 +93,7 @@ fn welcome() -> Welcome {
         frame_limit: CLIENT_FRAME_LEN_MAX,
         state: RebuildState::Complete,
         remembered: None,
+        time_unverified: false,
     }
 }
 

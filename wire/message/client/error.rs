@@ -342,7 +342,7 @@ pub enum RequestError {
         "the key or the write has an expiry, and this node has no verified time: start a majority of the members, and correct their clocks"
     )]
     TimeUnverified,
-    /// The cluster serves no data and changes no bucket until its restore has ended.
+    /// The cluster serves no data, and neither updates nor deletes a bucket, until its restore has ended.
     #[error(
         "the restore of the backup {backup} is unfinished: wait for it, or continue it with `cartwheel restore --resume`"
     )]
