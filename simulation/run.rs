@@ -23,6 +23,7 @@ use crate::dice::Dice;
 use crate::disk::Disk;
 use crate::faults::{FaultInjector, Ledger, Replacements, plan};
 use crate::feature::Feature;
+use crate::history::START;
 use crate::history::SharedHistory;
 use crate::network::{LATENCY_MAX, Outage, Tap, Wires};
 use crate::panics;
@@ -31,9 +32,6 @@ use crate::report::Report;
 use crate::settling::settle;
 use crate::simulation::Simulation;
 use crate::trace::Trace;
-
-/// The true time at the start of every run, since 1970.
-pub(crate) const START: Duration = Duration::from_secs(1_800_000_000);
 
 /// Runs what is to be run.
 pub fn run(mut simulation: Simulation) -> Report {

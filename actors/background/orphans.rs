@@ -1,4 +1,4 @@
-//! Orphan records: those of a bucket that no member knows, as a forced layout change can leave them.
+//! Orphan records: those of a bucket that the cluster does not know, as a forced layout change can leave them.
 
 use std::collections::BTreeSet;
 
@@ -51,8 +51,11 @@ impl NodeContext {
         }
         let ring = self.ring();
         unknown.retain(|id| ring.bucket_of(*id).is_none());
-        if !unknown.is_empty() {
-            tracing::warn!(buckets = ?unknown, "skipping the records of buckets that no member knows");
+        for BucketId(bucket) in &unknown {
+            tracing::warn!(
+                bucket,
+                "skipping records of a bucket that the cluster does not know"
+            );
         }
         gone.append(&mut unknown);
         gone

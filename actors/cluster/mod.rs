@@ -24,9 +24,7 @@ pub use first_ring::first_ring;
 pub use force_removed::{ForceRemoved, reason_of_loss};
 pub use gossip::{GossipActor, GossipParts};
 pub use known_buckets::KnownBuckets;
-#[cfg(test)]
-pub use layout_sync::AskForBuckets;
-pub use layout_sync::{LayoutSource, LayoutSyncActor, SyncBuckets};
+pub use layout_sync::{AskForBuckets, LayoutSource, LayoutSyncActor, SyncBuckets};
 pub use members::Members;
 pub use phases::Phases;
 pub use proposer::{Proposer, VOTE_TIMEOUT};

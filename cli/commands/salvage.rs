@@ -29,7 +29,8 @@ use crate::{connection, node};
 
 /// Recover values from the disk of a force-removed node
 ///
-/// Run it on that node's machine, with the node stopped. It prints a line for each key with values that the cluster
+/// Run it on that node's machine, with the node stopped, as an admin.
+/// It prints a line for each key with values that the cluster
 /// lacks, and writes nothing to the cluster without --write. Review the lines first: the cluster purges tombstones and
 /// the history of replaced values within minutes, so some of these values may have been removed on purpose. Deletes
 /// that only the lost node has are not replayed, nor are expired values or those of a deleted or truncated bucket.

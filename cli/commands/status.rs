@@ -177,7 +177,7 @@ fn cells(member: &Member) -> [String; HEADINGS.len()] {
     ]
 }
 
-/// The offset of each node's clock from the median clock; positive means ahead.
+/// The offset of each node's clock from the cluster time; positive means ahead.
 fn clock_line(members: &[Member]) -> Option<String> {
     let offsets = members.iter().filter_map(|member| {
         let clock = member.status.as_ref()?.clock?;

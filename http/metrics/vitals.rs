@@ -49,7 +49,7 @@ impl NodePage<'_> {
         });
         self.gauge(
             "clock_offset_seconds",
-            "How far the node's clock is ahead of the median of all clocks.",
+            "How far the node's clock is ahead of the cluster time.",
             offset_ms / 1e3,
         );
         self.gauge(

@@ -10,8 +10,8 @@ use futures::future::join_all;
 use futures::stream::TryStreamExt;
 
 use super::cluster::{ClientResult, Cluster};
+use super::last_look::last_look;
 use super::recorded::{RecordedClient, RecordedGet};
-use super::typed_load::last_look;
 use crate::history::BucketKey;
 
 /// How often the auditor tries to read a key from all its owners before it says that it can't.

@@ -94,6 +94,10 @@ pub(super) async fn change_layout(
         Err(change) => client.stage_layout(change).await,
     };
     cluster.command(what, &format!("{change:?}"), staged)?;
+    commit_or_clear(cluster, client, dice).await
+}
+
+async fn commit_or_clear(cluster: &Cluster, client: &Client, dice: &mut Dice) -> Option<()> {
     let committed = if dice.one_in(4) {
         client.commit_layout().await
     } else {

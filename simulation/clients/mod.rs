@@ -3,6 +3,7 @@
 
 mod auditor;
 mod cluster;
+mod last_look;
 mod layout_commands;
 mod lives;
 mod many_keys;

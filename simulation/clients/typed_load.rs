@@ -1,23 +1,18 @@
-//! The typed workload of a run: its buckets, times to live and pace, and the last look at its keys.
+//! The typed workload of a run: its buckets, times to live and pace.
 
 use std::time::Duration;
 
 use futures::future::join_all;
 
 use super::cluster::{ClientResult, Cluster};
-use super::typed_client::TypedClient;
 use super::typed_worker::{TypedWorker, Workload};
 use super::work::Temper;
 use crate::dice::Dice;
 use crate::feature::{Feature, Features};
-use crate::history::{BucketKey, Sees, TypedBucket};
-use crate::simulation::{millis, secs};
+use crate::history::TypedBucket;
+use crate::simulation::secs;
 
 const WORKERS: u64 = 2;
-
-/// How often the last look tries a read, and the time between two attempts.
-const ATTEMPTS: u32 = 20;
-const ATTEMPT_EVERY: Duration = millis(100);
 
 /// The typed workload, the same for all clients and operators of a run.
 #[derive(Clone, Debug)]
@@ -60,35 +55,4 @@ impl TypedLoad {
         join_all(workers).await;
         Ok(())
     }
-}
-
-/// Reads every key of the typed workload from all its owners through one node, and lists its bucket.
-pub(super) async fn last_look(cluster: &Cluster, node: u64) {
-    let keys: Vec<BucketKey> = cluster.history.borrow().existing_typed_keys().collect();
-    if keys.is_empty() {
-        return;
-    }
-    let client = TypedClient::new(cluster, cluster.library_client(vec![node], 4, None).await);
-    for key in &keys {
-        persist(cluster, key, async || {
-            client.get(key, Sees::Everything, secs(5)).await.is_some()
-        })
-        .await;
-    }
-    for bucket in keys.chunk_by(|one, other| one.bucket == other.bucket) {
-        persist(cluster, &bucket[0], async || {
-            client.list(&bucket[0], Sees::Everything, None).await
-        })
-        .await;
-    }
-}
-
-async fn persist(cluster: &Cluster, key: &BucketKey, read: impl AsyncFn() -> bool) {
-    for _ in 0..ATTEMPTS {
-        if read().await {
-            return;
-        }
-        cluster.sleep(ATTEMPT_EVERY).await;
-    }
-    cluster.fail(format!("{key} can't be read or listed"));
 }

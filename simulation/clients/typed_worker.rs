@@ -9,8 +9,7 @@ use super::cluster::Cluster;
 use super::typed_client::TypedClient;
 use super::work::Temper;
 use crate::dice::Dice;
-use crate::history::{BucketKey, NEVER, Sees, Takes, TypedBucket, TypedWrite};
-use crate::run::START;
+use crate::history::{BucketKey, NEVER, START, Sees, Takes, TypedBucket, TypedWrite};
 use crate::simulation::{millis, secs};
 
 /// A time to live that outlasts every run, and is shorter than half the error of a wrong clock.

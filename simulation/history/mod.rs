@@ -37,6 +37,7 @@ pub(crate) use names::{NAME, name_of};
 pub use operation::{Asked, Ended};
 pub use page::{Excerpt, Page};
 pub use read::Read;
+pub(crate) use span::START;
 pub use span::{NEVER, Span};
 pub use typed::{Sees, Shows, Takes, TypedBucket, TypedRead, TypedWrite};
 pub use write::{Outcome, Write};

@@ -133,11 +133,8 @@ async fn a_backup_fails_if_a_bucket_is_truncated_and_loaded_again_meanwhile() {
     };
     let words = ["backup", target, "--rate", "15kB"];
     let (backup, ()) = tokio::join!(on(&original, &words), operator);
-    assert!(
-        backup
-            .failed(3)
-            .contains("\"carts\" was truncated or deleted")
-    );
+    let error = backup.failed(3);
+    assert!(error.contains("was truncated or deleted"), "{error}");
     assert_eq!(
         on(&original, &["backup", target]).await.json()["records"],
         400

@@ -128,6 +128,29 @@ async fn an_export_and_an_import_keep_the_expiry_of_every_type() {
     }
 }
 
+/// Starts the nodes 1 and 2, and replaces node 3 as lost.
+async fn replace_node_3(cluster: &mut Cluster) {
+    let endpoint = cluster.endpoint(2);
+    for node in [1, 2] {
+        cluster.start_node_with(node, &["--set", "gossip.round_ms=100"]);
+        cluster.serves(node).await;
+    }
+    cluster.start_new_node(None);
+    cluster.serves(4).await;
+    run_once_down(&[
+        "cluster",
+        "replace",
+        "--lost",
+        "3",
+        "4",
+        "--endpoint",
+        &endpoint,
+    ])
+    .await
+    .ok();
+    on(&endpoint, &["cluster", "commit", "--wait"]).await;
+}
+
 #[tokio::test]
 async fn a_salvage_keeps_the_expiry_of_every_type_and_skips_what_has_expired_or_was_truncated() {
     let mut cluster = Cluster::start().await;
@@ -162,15 +185,8 @@ async fn a_salvage_keeps_the_expiry_of_every_type_and_skips_what_has_expired_or_
         read(&lost, "", "never").await,
     );
     cluster.kill(3).await;
-    for node in [1, 2] {
-        cluster.start_node_with(node, &["--set", "gossip.round_ms=100"]);
-        cluster.serves(node).await;
-    }
+    replace_node_3(&mut cluster).await;
     let client = cluster.client_of(2).await;
-    run_once_down(&["cluster", "remove", "3", "--endpoint", &endpoint])
-        .await
-        .ok();
-    on(&endpoint, &["cluster", "commit", "--wait"]).await;
     on(&endpoint, &["bucket", "truncate", "default", "--yes"]).await;
     client
         .bucket("counter")

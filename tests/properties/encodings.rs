@@ -153,9 +153,9 @@ fn a_live_single_dot_is_written_once() {
 #[test]
 fn an_unknown_tag_is_refused_with_its_number() {
     use by_hand::{EMPTY, record, version};
-    let body = record(EMPTY, EMPTY, &version(3, NIL, NO_BYTES));
+    let body = record(EMPTY, EMPTY, &version(4, NIL, NO_BYTES));
     let refused = Record::decode(&with_body(&body));
-    assert_eq!(refused, Err(RecordError::UnknownTag { tag: 3 }));
+    assert_eq!(refused, Err(RecordError::UnknownTag { tag: 4 }));
 }
 
 /// Every place where a length is read, lying about four billion elements.

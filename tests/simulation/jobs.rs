@@ -123,7 +123,12 @@ async fn join_beside_paused_rebuilds(cluster: Cluster) -> ClientResult {
     old.force_layout().await?;
     cluster.until(secs(32)).await;
     let new = cluster.client_of([4], 4).await;
-    let copy = job(new.unrecorded(), JobKind::Rebalance).await?;
+    let mut copy = job(new.unrecorded(), JobKind::Rebalance).await?;
+    // The job runs while it asks its sources again.
+    while copy.state == JobState::Running && cluster.now() < secs(33) {
+        cluster.sleep(secs(1) / 20).await;
+        copy = job(new.unrecorded(), JobKind::Rebalance).await?;
+    }
     assert_eq!(copy.state, JobState::Waiting, "{copy:?}");
     assert!(
         copy.waits_for

@@ -44,6 +44,10 @@ const NOT_MIXED: &[(&str, &str)] = &[
     ),
     ("UserEdit::Password", "as the password of a new user"),
     ("BucketCreate.bucket.id", "the node ignores it"),
+    (
+        "BucketChange.id",
+        "only the HTTP API sends it, which is not simulated",
+    ),
 ];
 
 /// The options that a write ignores, and the settings that operators choose only by a bucket update.

@@ -90,7 +90,7 @@ pub struct Welcome {
     /// The cluster time in milliseconds since 1970, from which clients stamp their writes.
     pub time_ms: u64,
     /// True if no majority of the clocks has agreed on `time_ms`.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[serde(default)]
     pub time_unverified: bool,
 }
 

@@ -480,10 +480,8 @@ impl Cluster {
     }
 }
 
-/// The key, its bucket and its owners.
 fn target(ring: &Ring) -> Target {
-    let target = ring.locate("default", &Bytes::from_static(KEY));
-    target.expect("the default bucket")
+    ring.locate("default", &KEY.into()).expect("a bucket")
 }
 
 fn ring(rule: ConflictRule) -> Ring {

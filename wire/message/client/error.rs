@@ -95,13 +95,14 @@ pub enum RequestError {
         /// The number of owners.
         n: u8,
     },
-    /// The context was not made by this cluster for this key.
+    /// The context was not made by this cluster for this key, or is older than two folds of its counter.
     #[error("invalid context: {0}")]
     BadContext(#[from] ContextError),
     /// The cursor is not from a listing of this bucket.
     #[error("invalid cursor: {0}")]
     BadCursor(#[from] CursorError),
-    /// A delete, or a put to an existing key of a bucket that refuses conflicts, came without a context.
+    /// A delete, or a put to an existing key of a bucket that refuses conflicts, came without a context. The delete of
+    /// a counter needs the context of a get.
     #[error("a context is required: read the key first")]
     ContextRequired,
     /// A put would exceed the record's limit of siblings or bytes. The error carries the siblings to resolve.

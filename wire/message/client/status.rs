@@ -45,13 +45,13 @@ pub struct StatusDescription {
     pub extensions: Vec<ExtensionStatus>,
 }
 
-/// The offset of a node's wall clock from the median of all clocks.
+/// The offset of a node's wall clock from the cluster time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ClockStatus {
     /// The clock offset in milliseconds, after subtracting the uncertainty caused by round-trip times.
     pub offset_ms: u64,
-    /// Whether the clock is ahead of the median.
+    /// Whether the clock is ahead of the cluster time.
     pub is_ahead: bool,
     /// The offset over which the node refuses to stamp writes.
     pub limit_ms: u64,

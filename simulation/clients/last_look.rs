@@ -1,0 +1,45 @@
+//! The last look at the keys of the typed workload.
+
+use std::time::Duration;
+
+use super::cluster::Cluster;
+use super::typed_client::TypedClient;
+use crate::history::{BucketKey, Sees};
+
+/// How often the last look tries a read, and the time between two attempts.
+const ATTEMPTS: u32 = 20;
+const ATTEMPT_EVERY: Duration = Duration::from_millis(100);
+
+/// Reads every key of the typed workload from all its owners through one node, and lists its bucket.
+pub(super) async fn last_look(cluster: &Cluster, node: u64) {
+    let keys: Vec<BucketKey> = cluster.history.borrow().existing_typed_keys().collect();
+    if keys.is_empty() {
+        return;
+    }
+    let client = TypedClient::new(cluster, cluster.library_client(vec![node], 4, None).await);
+    for key in &keys {
+        persist(cluster, key, async || {
+            client
+                .get(key, Sees::Everything, Duration::from_secs(5))
+                .await
+                .is_some()
+        })
+        .await;
+    }
+    for bucket in keys.chunk_by(|one, other| one.bucket == other.bucket) {
+        persist(cluster, &bucket[0], async || {
+            client.list(&bucket[0], Sees::Everything, None).await
+        })
+        .await;
+    }
+}
+
+async fn persist(cluster: &Cluster, key: &BucketKey, read: impl AsyncFn() -> bool) {
+    for _ in 0..ATTEMPTS {
+        if read().await {
+            return;
+        }
+        cluster.sleep(ATTEMPT_EVERY).await;
+    }
+    cluster.fail(format!("{key} can't be read or listed"));
+}
