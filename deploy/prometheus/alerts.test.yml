@@ -269,6 +269,21 @@ tests:
         eval_time: 780m
         exp_samples: [{ labels: '{alertname="CartwheelLayoutChangeSlow"}', value: 1 }]
 
+  - name: "an unfinished restore is one alert for all nodes, after an hour"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x70 }
+      - { series: 'cartwheel_restoring{job="cartwheel",node="node-1"}', values: 1x70 }
+      - { series: 'cartwheel_restoring{job="cartwheel",node="node-2"}', values: 1x70 }
+      - { series: 'cartwheel_restoring{job="cartwheel-other",node="node-1"}', values: 0x70 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 59m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 61m
+        exp_samples: [{ labels: '{alertname="CartwheelRestoreUnfinished"}', value: 1 }]
+
   - name: "a pause is one alert for all nodes"
     interval: 1m
     input_series:

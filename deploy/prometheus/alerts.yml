@@ -160,6 +160,14 @@ groups:
           summary: "A layout change of {{ $labels.job }} has been open for 12 hours."
           runbook: docs/MONITORING.md#cartwheellayoutchangeslow
 
+      - alert: CartwheelRestoreUnfinished
+        expr: max by (job) (cartwheel_restoring) == 1
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }} refuses requests for data: its restore has been unfinished for an hour."
+          runbook: docs/MONITORING.md#cartwheelrestoreunfinished
+
       - alert: CartwheelJobPaused
         expr: max by (job, task) (cartwheel_job_paused) == 1
         for: 1h

@@ -76,14 +76,21 @@ function valueBody(bytes, isHex) {
   ];
 }
 
-function valueView({ value, content_type, metadata }, index, all) {
+/** A time to live can reach beyond the range of a `Date`. */
+function expiryText(ms) {
+  const time = new Date(ms);
+  return `expires ${Number.isNaN(time.getTime()) ? "in the far future" : time.toLocaleString()}`;
+}
+
+function valueView({ value, content_type, metadata, expires_ms }, index, all) {
   const bytes = fromBase64(value);
+  const expiry = expires_ms && expiryText(expires_ms);
   const view = h("article", { class: "value" });
   const draw = (isHex) => {
     const choice = (text, hex) =>
       h("button", { "aria-pressed": String(hex === isHex), onclick: () => draw(hex) }, text);
     const title = h("h3", {}, all.length > 1 ? `Sibling ${index + 1}` : "Value");
-    const about = muted([size(bytes.length), content_type].filter(Boolean).join(" · "));
+    const about = muted([size(bytes.length), content_type, expiry].filter(Boolean).join(" · "));
     const head = h(
       "div",
       { class: "card-head" },

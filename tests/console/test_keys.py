@@ -58,6 +58,16 @@ def test_any_key_can_be_read_and_binary_is_shown_in_hex(open_cluster, page):
     expect(section(page, "Values")).to_contain_text("not found")
 
 
+def test_a_value_is_shown_with_its_expiry(open_cluster, page):
+    open_cluster.run("put", "default", "session", "brief", "--ttl", "1h")
+    open_cluster.run("put", "default", "session", "lasting")
+    page.goto(f"{open_cluster.url()}/#keys/default")
+    read_key(page, "session")
+    values = section(page, "Values").get_by_role("article")
+    expect(values.filter(has_text="brief")).to_contain_text(re.compile(r"expires .*20\d\d"))
+    expect(values.filter(has_text="lasting")).not_to_contain_text("expires")
+
+
 def test_the_pages_of_a_listing_have_every_key(open_cluster, page, tmp_path):
     names = sorted(f"key-{number}" for number in range(60))
     for name in names:

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Callable
-from datetime import timedelta
+from datetime import datetime, timedelta, timezone
 from typing import Any
 
 import pytest
@@ -18,9 +18,10 @@ from cartwheel_client import (
     OutcomeUnknown,
     PutItem,
     SetFull,
+    Unavailable,
     WrongType,
 )
-from cartwheel_client._core import frames
+from cartwheel_client._core import frames, messages
 from cartwheel_client.testing import LocalCluster
 
 Fake = Callable[..., FakeNode]
@@ -41,6 +42,26 @@ def test_a_value_expires(cartwheel: Client, key: str) -> None:
     bucket.update(f"{key} updated", max, lambda _: b"1", ttl=0.1)
     eventually(lambda: not bucket.get(key).values and not bucket.get(f"{key} updated").values)
     assert bucket.get(f"{key} long").values == [b"1"]
+
+
+def test_a_time_of_expiry_is_read_as_it_was_written(endpoints: Any, key: str) -> None:
+    time = datetime(2200, 1, 2, 3, 4, 5, 678_000, timezone(timedelta(hours=2)))
+    with Client(endpoints, **PATIENT) as client:
+        plain, sets, counters = map(client.bucket, ("default", "py-sets", "py-counters"))
+        plain.put(key, b"1", expires_at=time, ttl=0.001)
+        sets.set(key).add(b"a", expires_at=time)
+        sets.set(key).add(b"b")
+        counters.counter(key).add(expires_at=time)
+        siblings = [each for bucket in (plain, sets, counters) for each in bucket.get(key).siblings]
+        assert [sibling.expires_at for sibling in siblings] == [time, time, None, time]
+
+
+def test_times_of_expiry_at_the_ends_of_the_range(cartwheel: Client, key: str) -> None:
+    bucket = cartwheel.bucket("default")
+    bucket.put(key, b"past", expires_at=datetime.fromtimestamp(0, timezone.utc))
+    bucket.put(key, b"far", ttl=10**15)
+    [far] = bucket.get(key).siblings
+    assert (far.value, far.expires_at) == (b"far", datetime.max.replace(tzinfo=timezone.utc))
 
 
 def test_a_write_whose_condition_fails_changes_nothing(cartwheel: Client, key: str) -> None:
@@ -77,6 +98,7 @@ def test_sets_and_counters(endpoints: Any, connect: Connect, key: str) -> None:
     with pytest.raises(SetFull):
         cart.add("jam")
     cart.remove("tea")
+    cart.remove("jam")
     assert cart.elements() == ["eggs", "milk"]
     hits = client.bucket("py-counters", codec=TEXT).counter(key)
     assert hits.get() == 0
@@ -87,10 +109,42 @@ def test_sets_and_counters(endpoints: Any, connect: Connect, key: str) -> None:
         client.bucket("default").counter(key).add()
 
 
+def test_a_delete_of_a_counter_takes_the_increments_that_were_read(
+    endpoints: Any, key: str
+) -> None:
+    with Client(endpoints, **PATIENT) as client:
+        bucket = client.bucket("py-counters")
+        bucket.counter(key).add(5)
+        context = bucket.get(key).context
+        bucket.counter(key).add(2)
+        bucket.delete(key, context)
+        assert bucket.counter(key).get() == 2
+
+
+def test_a_remove_reads_once_and_repeats_only_its_delete(fake: Fake, connect: Connect) -> None:
+    node = fake(found(b"x", context=b"adds"), hang_up, stored)
+    connect(node.endpoint).bucket("b").set("k").remove(b"x", w=3, strict=True)
+    get, delete, retry = node.requests
+    assert get.body[2:] == [b"", [0, 0, 0, 0, 0, False, True, False], b"x"]
+    assert (delete.kind, delete.body[2]) == (messages.DELETE, b"adds")
+    assert delete.body[4] == [0, 3, 0, 0, 0, False, True, False]
+    assert (delete.flags, retry.flags, retry.body) == (frames.REQUEST, frames.REPEATED, delete.body)
+
+
+def test_a_remove_writes_nothing_unless_it_finds_the_element(fake: Fake, connect: Connect) -> None:
+    node = fake(found(), hang_up)
+    cart = connect(node.endpoint, retries=0).bucket("b").set("k")
+    cart.remove(b"x")
+    with pytest.raises(Unavailable):
+        cart.remove(b"x")
+    assert [request.kind for request in node.requests] == [messages.GET] * 2
+
+
 def test_the_asyncio_methods(fake: Fake) -> None:
     pages = [reply([[], [], b"more", []]), reply([[b"a", b"gone"], [], b"", []])]
     batch = reply([[{"Ok": [[[b"1", None]], b"read"]}, {"Ok": [[], b""]}]])
-    node = fake(stored, stored, found(b"x"), stored, found(b"-2"), *pages, *pages, batch)
+    remove = [found(b"y"), stored]
+    node = fake(stored, *remove, found(b"x"), stored, found(b"-2"), *pages, *pages, batch)
 
     async def use() -> None:
         async with AsyncClient(node.endpoint, **PATIENT) as client:
@@ -105,8 +159,9 @@ def test_the_asyncio_methods(fake: Fake) -> None:
 
     asyncio.run(use())
     puts = [request.body[8:] for request in node.requests if request.kind == 17]
-    assert puts == [[0, None, "Add"], [None, None, "Remove"], [1, None, {"Increment": -2}]]
-    assert node.requests[6].body[6] == b"more"
+    assert puts == [[0, None, "Add", None], [1, None, {"Increment": -2}, None]]
+    assert node.requests[2].kind == messages.DELETE
+    assert node.requests[7].body[6] == b"more"
 
 
 def test_an_increment_is_flagged_once_it_is_in_doubt(fake: Fake, connect: Connect) -> None:
@@ -122,9 +177,10 @@ def test_an_increment_is_flagged_once_it_is_in_doubt(fake: Fake, connect: Connec
     "options",
     [
         *({"ttl": ttl} for ttl in (0, float("nan"), "30m", True)),
+        *({"expires_at": time} for time in (datetime(2200, 1, 1), 1_800_000_000)),
         {"if_absent": True, "if_unchanged": True},
     ],
 )
 def test_wrong_terms_are_refused_before_a_request(options: Any) -> None:
-    with Client("localhost:1") as client, pytest.raises(ValueError, match=r"ttl|if_absent"):
+    with Client("localhost:1") as client, pytest.raises(ValueError, match=r"ttl|expires|absent"):
         client.bucket("b").put("k", b"", **options)

@@ -2,6 +2,7 @@
 
 import functools
 import re
+from datetime import datetime, timezone
 from typing import Any
 
 import pytest
@@ -18,6 +19,7 @@ CONTEXT = b"a sealed context"
 ID = bytes.fromhex("00112233445566778899aabbccddeeff")
 BLIND = PutItem("cart:1001", b"milk")
 FULL = PutItem("cart:1001", b"milk", CONTEXT, "text/plain", {"language": "français"})
+EXPIRY = datetime.fromtimestamp(1_700_000_000, timezone.utc)
 PROTOCOL = (ROOT / "docs" / "PROTOCOL.md").read_text()
 
 
@@ -77,14 +79,14 @@ def test_get(bucket: Operations[bytes]) -> None:
 
     assert get("nothing").values == get("explained").values == []
     assert get("two siblings").context == CONTEXT
-    french = Sibling(b"", "text/plain", [("language", "français")])
+    french = Sibling(b"", "text/plain", [("language", "français")], EXPIRY)
     assert get("two siblings").siblings == [Sibling(b"milk", "", []), french]
 
 
 def test_quorum_options(bucket: Operations[bytes]) -> None:
     expected = messages.unpack(golden("016_Get", "request: with a context and all options"))
     expected[3][1] = expected[3][3] = expected[3][4] = 0
-    expected[3][5] = False
+    expected[3][5], expected[4] = False, None
     options = {"r": "local", "pr": 3, "strict": True, "notfound_ok": True}
     call = next(bucket.get("cart:1001", CONTEXT, options))
     assert isinstance(call, Call)
@@ -110,14 +112,31 @@ def test_expiry_conditions_and_updates(
 ) -> None:
     for label, steps in {
         "if absent, for half an hour": bucket.put(BLIND, {"ttl": 1800, "if_absent": True}),
-        "add to a set": bucket.change_set("cart:1001", b"milk", "Add", {}),
-        "remove from a set": bucket.change_set("cart:1001", b"milk", "Remove", {}),
+        "add to a set": bucket.add("cart:1001", b"milk", {}),
+        "expire at a time": bucket.put(BLIND, {"expires_at": EXPIRY}),
         "subtract from a counter": bucket.increment("cart:1001", -3, {}),
     }.items():
         converse(steps, "017_Put", label, "done")
     monkeypatch.setattr("os.urandom", lambda _: (1).to_bytes(16, "big"))
     delete = bucket.delete("cart:1001", CONTEXT, None, {"if_unchanged": True})
     converse(delete, "018_Delete", "if unchanged", "done")
+
+
+def test_a_remove_is_a_get_of_the_element_and_a_delete(
+    bucket: Operations[bytes], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("os.urandom", lambda _: (1).to_bytes(16, "big"))
+    blind = messages.unpack(golden("016_Get", "request: blind, as the bucket says"))
+    element = messages.unpack(golden("016_Get", "request: with a context and all options"))[4]
+    steps = bucket.remove("cart:1001", b"milk", {})
+    get = next(steps)
+    assert isinstance(get, Call)
+    assert messages.unpack(get.encode()) == [*blind[:4], element]
+    got = golden("016_Get", "reply: two siblings")
+    delete = steps.send(Frame(get.kind, frames.REPLY, 2, 1, got))
+    assert isinstance(delete, Call)
+    assert delete.encode() == golden("018_Delete", "request: what a context covers")
+    assert delete.deadline == get.deadline
 
 
 def test_scan(bucket: Operations[bytes]) -> None:

@@ -27,12 +27,16 @@ class Set(Generic[T]):
         self._run, self._operations, self._key = transport.run, operations, key
 
     def add(self, element: T, **options: Unpack[ExpiringOptions]) -> None:
-        """Adds an element. A `ttl` applies to this element alone."""
-        self._run(self._operations.change_set(self._key, element, "Add", options))
+        """Adds an element. A `ttl` or `expires_at` applies to this element alone."""
+        self._run(self._operations.add(self._key, element, options))
 
     def remove(self, element: T, **options: Unpack[WriteOptions]) -> None:
-        """Removes an element. Removing an element that the set lacks succeeds."""
-        self._run(self._operations.change_set(self._key, element, "Remove", options))
+        """Removes an element. Removing an element that the set lacks succeeds.
+
+        This reads the element's adds and then deletes exactly these, within one `timeout`.
+        It raises `Unavailable` while all owners of the key are down.
+        """
+        self._run(self._operations.remove(self._key, element, options))
 
     def elements(self, **options: Unpack[ReadOptions]) -> list[T]:
         """The elements, in the order of their bytes."""
@@ -40,7 +44,10 @@ class Set(Generic[T]):
 
 
 class Counter:
-    """A signed 64-bit counter, whose concurrent increments all count."""
+    """A signed 64-bit counter, whose concurrent increments all count.
+
+    The bucket's `delete` needs the context of its `get`, and takes the increments which that saw.
+    """
 
     def __init__(self, transport: Transport, operations: Operations[Any], key: Key) -> None:
         self._run, self._operations, self._key = transport.run, operations, key
@@ -49,6 +56,7 @@ class Counter:
         """Adds a number at most once. After `OutcomeUnknown`, another call may count twice.
 
         With a `ttl`, the whole counter expires that long after its first increment.
+        Like `ttl`, `expires_at` applies only to a new counter.
         """
         self._run(self._operations.increment(self._key, delta, options))
 

@@ -78,7 +78,7 @@ class UnknownBucket(InvalidRequest):
 
 
 class BadContext(InvalidRequest):
-    """The context was not made by this cluster for this key."""
+    """The context was not made by this cluster for this key, or is too old for its counter."""
 
 
 class WrongType(InvalidRequest):

@@ -1,6 +1,6 @@
 """The keyword options of requests. An option that is left out takes the bucket's setting."""
 
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Literal, TypeAlias, TypedDict
 
 Quorum: TypeAlias = int | Literal["one", "quorum", "all", "local", "each"]
@@ -44,6 +44,8 @@ class ExpiringOptions(WriteOptions, total=False):
 
     ttl: Ttl | None
     """The time to live; by default that of the bucket."""
+    expires_at: datetime | None
+    """The time of expiry, with a time zone. It overrides `ttl`, and may be in the past."""
 
 
 class DeleteOptions(WriteOptions, total=False):

@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from datetime import datetime, timedelta, timezone
 from typing import Any, Generic, TypeAlias, TypeVar
 
 from .errors import Conflict
@@ -11,6 +12,8 @@ T = TypeVar("T")
 Key: TypeAlias = str | bytes
 """A key is bytes; a `str` stands for its UTF-8 encoding."""
 
+UNIX_EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+
 
 @dataclass(frozen=True)
 class Sibling(Generic[T]):
@@ -19,6 +22,8 @@ class Sibling(Generic[T]):
     value: T
     content_type: str = ""
     metadata: Sequence[tuple[str, str]] = ()
+    expires_at: datetime | None = None
+    """When the value expires, by the cluster time and in UTC; `None` if it never does."""
 
 
 @dataclass(slots=True)
@@ -46,12 +51,23 @@ class Object(Generic[T]):
 
     @property
     def siblings(self) -> list[Sibling[T]]:
-        """The values with their content types and metadata."""
-        attributes = [stored[1] or ("", ()) for stored in self._stored]
-        return [
-            Sibling(value, content_type, [(name, text) for name, text in metadata])
-            for value, (content_type, metadata) in zip(self.values, attributes, strict=True)
-        ]
+        """The values with their content types, metadata and expiries."""
+        pairs = zip(self.values, self._stored, strict=True)
+        return [_sibling(value, *stored[1:3]) for value, stored in pairs]
+
+
+def _sibling(value: T, attributes: Any, expires_ms: int | None = None) -> Sibling[T]:
+    content_type, metadata = attributes or ("", ())
+    expires_at = None if expires_ms is None else _time(expires_ms)
+    return Sibling(value, content_type, [(name, text) for name, text in metadata], expires_at)
+
+
+def _time(ms: int) -> datetime:
+    try:
+        return UNIX_EPOCH + timedelta(milliseconds=ms)
+    except OverflowError:
+        # A time to live can reach beyond the year 9999.
+        return datetime.max.replace(tzinfo=timezone.utc)
 
 
 @dataclass(frozen=True)

@@ -59,7 +59,7 @@ class Read:
     is_repeat = False
 
     def __init__(self, bucket: str, key: bytes, options: Quorums) -> None:
-        self._fields = (bucket, key, b"", options)
+        self._fields = (bucket, key, b"", options, None)
         self.size = len(key)
 
     def fields(self) -> tuple[Any, ...]:

@@ -19,7 +19,7 @@ BUCKET_LIST, RING = 33, 35
 WRITES = frozenset({PUT, DELETE, PUT_BATCH, DELETE_BATCH})
 
 Stored: TypeAlias = list[list[Any]]
-"""Siblings as on the wire: each is a value and its attributes."""
+"""Siblings as on the wire: each is a value, its attributes and its expiry."""
 
 Got: TypeAlias = tuple[Stored, bytes, bool]
 """Siblings, their context, and whether only fallbacks replied."""
@@ -64,6 +64,8 @@ def stored(siblings: Any) -> Stored:
     for sibling in expect(list, siblings):
         if type(sibling[0]) is not bytes or len(sibling) < 2:
             raise TypeError("expected a value and its attributes")
+        if len(sibling) > 2 and sibling[2] is not None:
+            expect(int, sibling[2])
     checked: Stored = siblings
     return checked
 

@@ -38,8 +38,18 @@ class Operations(Generic[T]):
         write = self._put(item, quorums(options, PUT_OPTIONS), terms(options))
         return self._send(messages.PUT, write, self.deadline(options))
 
-    def change_set(self, key: Key, element: T, update: str, options: Options) -> Steps[Written]:
-        return self._apply(key, self._encoded(element), update, options)
+    def add(self, key: Key, element: T, options: Options) -> Steps[Written]:
+        return self._apply(key, self._encoded(element), "Add", options)
+
+    def remove(self, key: Key, element: T, options: Options) -> Steps[None]:
+        """Reads the element's adds once, so that no retry of the delete takes a later add."""
+        levels, deadline = quorums(options, WRITE_OPTIONS), self.deadline(options)
+        read_levels = quorums({"strict": options.get("strict")}, READ_OPTIONS)
+        key, encoded = key_bytes(key), self._encoded(element)
+        stored, context, _ = yield from self._get(key, b"", read_levels, deadline, encoded)
+        if stored:
+            delete = self._delete(key, context, levels, None)
+            yield from self._send(messages.DELETE, delete, deadline)
 
     def increment(self, key: Key, delta: int, options: Options) -> Steps[Written]:
         if type(delta) is not int or not -(2**63) <= delta < 2**63:
@@ -60,9 +70,7 @@ class Operations(Generic[T]):
     def read(
         self, key: bytes, context: bytes, levels: Quorums, deadline: float
     ) -> Steps[Object[T]]:
-        body = messages.pack((self._name, key, as_bytes("a context", context), levels))
-        request = Request(messages.GET, lambda: body, messages.got)
-        return self._object((yield from self._ask(request, key, deadline)))
+        return self._object((yield from self._get(key, context, levels, deadline)))
 
     def write(
         self, item: PutItem[T], levels: Quorums, expiry: Terms, deadline: float
@@ -113,8 +121,19 @@ class Operations(Generic[T]):
     def _encoded(self, value: T) -> bytes:
         return as_bytes("an encoded value (see `codec`)", self._codec.encode(value))
 
+    def _get(
+        self,
+        key: bytes,
+        context: bytes,
+        levels: Quorums,
+        deadline: float,
+        element: bytes | None = None,
+    ) -> Steps[messages.Got]:
+        body = messages.pack((self._name, key, as_bytes("a context", context), levels, element))
+        return self._ask(Request(messages.GET, lambda: body, messages.got), key, deadline)
+
     def _apply(self, key: Key, value: bytes, update: Operation, options: Options) -> Steps[Written]:
-        levels = quorums(options, WRITE_OPTIONS if update == "Remove" else EXPIRING_OPTIONS)
+        levels = quorums(options, EXPIRING_OPTIONS)
         clock, own = self._exchange.clock, terms(options, update)
         write = Write(clock, self._name, key_bytes(key), value, b"", None, levels, None, own)
         return self._send(messages.PUT, write, self.deadline(options))

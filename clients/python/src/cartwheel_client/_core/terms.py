@@ -1,11 +1,12 @@
-"""The time to live, condition and operation of a write, as they are sent."""
+"""The expiry, condition and operation of a write, as they are sent."""
 
 import math
 from collections.abc import Mapping
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Any, NamedTuple, TypeAlias
 
 from ..options import DeleteOptions, ExpiringOptions, PutOptions
+from ..values import UNIX_EPOCH
 
 DELETE_OPTIONS = DeleteOptions.__optional_keys__
 EXPIRING_OPTIONS = ExpiringOptions.__optional_keys__
@@ -18,6 +19,7 @@ class Terms(NamedTuple):
     ttl_ms: int | None = None
     condition: str | None = None
     update: Operation | None = None
+    expires_ms: int | None = None
 
 
 PLAIN = Terms()
@@ -26,7 +28,8 @@ PLAIN = Terms()
 def terms(options: Mapping[str, Any], update: Operation | None = None) -> Terms:
     if not options and update is None:
         return PLAIN
-    return Terms(_ttl_ms(options.get("ttl")), _condition(options), update)
+    ttl_ms, expires_ms = _ttl_ms(options.get("ttl")), _expires_ms(options.get("expires_at"))
+    return Terms(ttl_ms, _condition(options), update, expires_ms)
 
 
 def _condition(options: Mapping[str, Any]) -> str | None:
@@ -47,3 +50,12 @@ def _ttl_ms(ttl: object) -> int | None:
         raise ValueError(f'ttl must be positive seconds, a timedelta or "never", not {ttl!r}')
     # Rounds up, since zero would mean no expiry.
     return math.ceil(seconds * 1000)
+
+
+def _expires_ms(time: object) -> int | None:
+    if time is None:
+        return None
+    if not isinstance(time, datetime) or time.utcoffset() is None:
+        raise ValueError(f"expires_at must be a datetime with a time zone, not {time!r}")
+    # Zero would mean no expiry.
+    return max((time - UNIX_EPOCH) // timedelta(milliseconds=1), 1)
