@@ -79,8 +79,7 @@ sim-cases: setup ## run the directed scenarios with more seeds: RUNS=5; ONLY=hin
 	CARTWHEEL_SEEDS=$(or $(RUNS),5) cargo test $(TESTED) --test simulation --test simulated $(ONLY)
 
 sim-short: setup ## simulate the first seeds of the random mix, with the test build
-	cargo build $(TESTED) --bin campaign
-	$(TARGET)/debug/campaign --runs 100
+	cargo test $(TESTED) --test simulation mix:: -- --ignored
 
 golden: setup ## rewrite the golden files; any difference is a format change
 	CARTWHEEL_GOLDEN=rewrite cargo test $(TESTED) --test golden

@@ -63,7 +63,10 @@ fn on_refusal(refusal: &RequestError) -> Option<String> {
             "A cursor is valid only for its bucket and direction, and unchanged: list without --cursor to start over."
         }
         RequestError::ContextRequired => {
-            "Read the key with `cartwheel get -o json`, and pass its context with --context."
+            "Read the key with `cartwheel get -o json`, and pass its context with --context. A counter needs the context of a get."
+        }
+        RequestError::Restoring { .. } => {
+            "If the restore has stopped, run `cartwheel restore SOURCE --resume --backup ID`."
         }
         RequestError::TooManySiblings { .. } => {
             "Read the key with `cartwheel get -o json`, and put the merged value with --context."

@@ -29,7 +29,7 @@ pub enum BackupError {
     )]
     LayoutChanging { epoch: u64 },
     #[error(
-        "the restore of the backup {backup} is unfinished: finish it with `cartwheel restore --resume --backup {backup}`"
+        "the restore of the backup {backup} is unfinished: finish it with `cartwheel restore SOURCE --resume --backup {backup}`"
     )]
     Restoring { backup: String },
     #[error("the job {job} is paused, and a backup needs it: run `cartwheel jobs resume {job}`")]
@@ -61,7 +61,7 @@ pub enum BackupError {
     )]
     Original { cluster: String },
     #[error(
-        "{node} has records in partition {partition}: restore into a new cluster from `cartwheel cluster init`"
+        "{node} has records in partition {partition}: unless a restore has already succeeded, restore into a new cluster from `cartwheel cluster init`"
     )]
     NotEmpty { node: NodeId, partition: u16 },
     #[error(

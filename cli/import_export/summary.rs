@@ -135,7 +135,7 @@ impl Summary {
 impl Beside {
     fn as_text(&self) -> String {
         format!(
-            "\n{} of them have content types, metadata, siblings or names that files can't hold: these are in {}, \
+            "\n{} of them have content types, metadata, expiries, siblings or names that files can't hold: these are in {}, \
              which `import` reads with the tree",
             self.items, self.path
         )

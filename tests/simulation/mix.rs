@@ -1,6 +1,7 @@
 //! The first seeds of the random mix are clean, and leave out nothing that a client can send. `make sim` has more seeds.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::thread::available_parallelism;
 
 use cartwheel::bucket::{BucketDurability, ValueType};
 use cartwheel::membership::MemberState;
@@ -12,6 +13,8 @@ use cartwheel::version::ConflictRule;
 use cartwheel_simulation::campaign::{campaign, simulation, simulation_with};
 use cartwheel_simulation::{FaultKind, Feature, Features};
 use serde::de::{DeserializeOwned, IntoDeserializer, value};
+
+const SEEDS: u64 = 100;
 
 /// What no run sends, with the reason. A name also stands for the fields below it.
 const NOT_MIXED: &[(&str, &str)] = &[
@@ -61,6 +64,7 @@ const UNUSED_FIELDS: &[&str] = &[
 ];
 
 #[test]
+#[ignore = "run by `make sim-short`"]
 fn the_first_seeds_are_clean_and_send_every_message_field_and_command() {
     // The run with all workloads and commands keeps rare commands from depending on the luck of a few seeds.
     let is_wanted = |feature: &Feature| match feature {
@@ -74,23 +78,27 @@ fn the_first_seeds_are_clean_and_send_every_message_field_and_command() {
         ),
     };
     let all: Features = Feature::all().filter(is_wanted).collect();
-    let mut sent = BTreeMap::new();
-    for seed in 1..=40 {
-        let run = |seed| {
-            if seed % 2 == 0 {
-                simulation(seed)
-            } else {
-                simulation_with(seed, &all)
-            }
-        };
-        let totals = campaign(seed..seed + 1, 1, run, |report| _ = report.assert_clean());
+    let cores = available_parallelism().map_or(1, usize::from);
+    let totals = campaign(1..1 + SEEDS, cores, simulation, |report| {
+        _ = report.assert_clean()
+    });
+    assert!(totals.red.is_empty() && totals.runs == SEEDS);
+    assert_eq!(totals.never_happened(), [""; 0], "no run saw these");
+    let mut sent = totals.sent;
+    for seed in 1..=20 {
+        if unsent(&sent).iter().all(|name| is_excused(name)) {
+            break;
+        }
+        let totals = campaign(
+            seed..seed + 1,
+            1,
+            |seed| simulation_with(seed, &all),
+            |report| _ = report.assert_clean(),
+        );
         totals
             .sent
             .into_iter()
             .for_each(|(path, is_set)| *sent.entry(path).or_default() |= is_set);
-        if seed >= 6 && unsent(&sent).iter().all(|name| is_excused(name)) {
-            break;
-        }
     }
     let unsent = unsent(&sent);
     let unexcused: Vec<_> = unsent.iter().filter(|name| !is_excused(name)).collect();

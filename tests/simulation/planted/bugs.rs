@@ -1,15 +1,17 @@
 //! The planted bugs of the simulation, each with the run that shows it.
 
-use Shown::{In, InMix, With};
+use Shown::{In, Only, With};
 use cartwheel::failpoints::PlantedBug;
-use cartwheel_simulation::{FaultKind, Feature, Simulation};
+use cartwheel_simulation::FaultKind::*;
+use cartwheel_simulation::Feature::*;
+use cartwheel_simulation::{Feature, Simulation};
 
 use crate::cases;
 
 /// What shows a bug.
 pub enum Shown {
-    /// The random mix, with the features that its seeds draw.
-    InMix,
+    /// The random mix, with exactly these features.
+    Only(&'static [Feature]),
     /// Puts and gets under everyday faults, with these further features.
     With(&'static [Feature]),
     /// A directed scenario.
@@ -17,11 +19,11 @@ pub enum Shown {
 }
 
 const BAD_DISKS: &[Feature] = &[
-    Feature::Fault(FaultKind::Wipe),
-    Feature::Fault(FaultKind::RollBack),
-    Feature::Fault(FaultKind::Corrupt),
-    Feature::Fault(FaultKind::Unreadable),
-    Feature::Fault(FaultKind::Ambush),
+    Fault(Wipe),
+    Fault(RollBack),
+    Fault(Corrupt),
+    Fault(Unreadable),
+    Fault(Ambush),
 ];
 
 /// Each bug, and what shows it soonest.
@@ -30,12 +32,48 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
         PlantedBug::ForgetDeletedBuckets,
         In(cases::data_types::of_a_recreated_bucket),
     ),
-    (PlantedBug::BeginAWindowBlindly, InMix),
-    (PlantedBug::DeleteCountersByDots, InMix),
-    (PlantedBug::ObserveAtEachAttempt, InMix),
-    (PlantedBug::VerifyByTheMidpoint, InMix),
-    (PlantedBug::ForgetCommandIds, InMix),
-    (PlantedBug::CancelOutsidePaxos, InMix),
+    (
+        PlantedBug::BeginAWindowBlindly,
+        Only(&[
+            Counters,
+            Expiry,
+            Fault(Wipe),
+            Fault(CrashOne),
+            Fault(Isolate),
+        ]),
+    ),
+    (PlantedBug::DeleteCountersByDots, Only(&[Counters])),
+    (
+        PlantedBug::ObserveAtEachAttempt,
+        Only(&[Sets, Fault(Hold), Fault(Pause), Fault(SlowLinks)]),
+    ),
+    (
+        PlantedBug::VerifyByTheMidpoint,
+        Only(&[Files, Expiry, Fault(LongOutage), Fault(LongClockError)]),
+    ),
+    (
+        PlantedBug::ForgetCommandIds,
+        Only(&[
+            Files,
+            BucketUpdates,
+            JobSettings,
+            Users,
+            Truncations,
+            Fault(Pause),
+            Fault(Hold),
+        ]),
+    ),
+    (
+        PlantedBug::CancelOutsidePaxos,
+        Only(&[
+            Files,
+            LayoutChanges,
+            Cancel,
+            BucketUpdates,
+            JobSettings,
+            Users,
+        ]),
+    ),
     (
         PlantedBug::LoseFoldedIncrements,
         In(cases::data_types::of_a_counter_across_restarts),
@@ -211,11 +249,7 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
     (PlantedBug::SettleAboveTheFloor, With(BAD_DISKS)),
     (
         PlantedBug::ReadBeforeTheCopy,
-        With(&[
-            Feature::Fallbacks,
-            Feature::LayoutChanges,
-            Feature::Recovery,
-        ]),
+        With(&[Fallbacks, LayoutChanges, Recovery]),
     ),
     (
         PlantedBug::RetireByTheLayout,
@@ -255,7 +289,7 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
     ),
     (
         PlantedBug::OverlookTheLastChild,
-        With(&[Feature::Fallbacks, Feature::AntiEntropyAlone]),
+        With(&[Fallbacks, AntiEntropyAlone]),
     ),
     (PlantedBug::AnswerALaterStamp, With(&[])),
     (PlantedBug::LeaveOutTheLeaves, With(&[])),
