@@ -3,6 +3,9 @@
 /// The runs in which everything in [`SOMETIMES`] must have happened.
 pub(super) const RUNS_FOR_SOMETIMES: u64 = 80;
 
+/// What takes ten times as many runs: a node has to exchange with all others between the copy of its store and its return.
+pub(super) const SELDOM: &[&str] = &["a store whose peers knew that it was rolled back"];
+
 pub(super) const SOMETIMES: &[&str] = &[
     "a connection that was broken",
     "a connection that broke as it was written to",
@@ -71,7 +74,6 @@ pub(super) const SOMETIMES: &[&str] = &[
     "a store that was wiped",
     "a second opening that was refused",
     "a store that was rolled back",
-    "a store whose peers knew that it was rolled back",
     "a node that was destroyed",
     "a cluster that was healthy after its faults",
     "a join after the faults",

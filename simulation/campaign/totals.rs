@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::sometimes::{RUNS_FOR_SOMETIMES, SOMETIMES};
+use super::sometimes::{RUNS_FOR_SOMETIMES, SELDOM, SOMETIMES};
 use crate::feature::Feature;
 use crate::history::{History, Outcome};
 use crate::report::Report;
@@ -55,7 +55,12 @@ impl Totals {
             .iter()
             .copied()
             .filter(|_| self.runs >= RUNS_FOR_SOMETIMES);
+        let seldom = SELDOM
+            .iter()
+            .copied()
+            .filter(|_| self.runs >= 10 * RUNS_FOR_SOMETIMES);
         expected
+            .chain(seldom)
             .filter(|what| !self.happened.contains_key(what))
             .collect()
     }

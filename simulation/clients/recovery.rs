@@ -42,17 +42,21 @@ async fn become_healthy(cluster: &Cluster, load: &Workload, newcomer: Option<Nod
     for node in nodes {
         clients.push(cluster.library_client(vec![node], 4, None).await);
     }
+    let (mut epoch, mut epoch_began) = (0, began);
     while cluster.now() < began + RECOVERY_MAX {
         match survey(&clients).await {
             Ok(seen) if seen.is_done(newcomer) => return true,
             Ok(seen) => {
                 state = format!("{:?}, {:?}", seen.health, seen.cluster);
+                if seen.cluster.view.epoch != epoch {
+                    (epoch, epoch_began) = (seen.cluster.view.epoch, cluster.now());
+                }
                 let commands = MetadataCommands {
                     cluster,
                     client: &clients[0],
                     load,
                 };
-                follow_advice(&commands, &seen, newcomer, cluster.now() - began).await;
+                follow_advice(&commands, &seen, newcomer, cluster.now() - epoch_began).await;
             }
             Err(error) => state = error.to_string(),
         }

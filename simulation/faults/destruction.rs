@@ -84,7 +84,9 @@ impl FaultInjector {
     /// merged what it lacks.
     fn is_remembered(&self, node: u64) -> bool {
         let own = self.disk(node).mark();
-        let mut others = (1..).zip(&self.disks).filter(|(other, _)| *other != node);
+        let mut others = (1..)
+            .zip(&self.disks)
+            .filter(|(other, disk)| *other != node && disk.layout().is_some());
         others.all(|(_, disk)| {
             let remembered = disk.mark().of(NodeId(node));
             remembered.is_some_and(|age| own.clone().check(age))

@@ -14,10 +14,14 @@ use super::wires::{Wire, Wires};
 /// When a request to connect is sent again; each further time takes twice as long. Linux's value.
 const SENT_AGAIN_AFTER: Duration = Duration::from_secs(1);
 
+/// How often a connect looks for room in a full backlog.
+const BACKLOG_PAUSE: Duration = Duration::from_millis(20);
+
 impl Wires {
     /// Connects a host to an address, which is `host:port`.
     pub(super) async fn connect(&self, from: &str, address: &str) -> io::Result<Wire> {
-        let to = address.rsplit_once(':').map_or(address, |(host, _)| host);
+        let (to, port) = address.rsplit_once(':').unwrap_or((address, ""));
+        let port = (turmoil::lookup(to), port.parse().unwrap_or_default());
         let mut attempt = Attempt {
             wires: self,
             from,
@@ -27,7 +31,13 @@ impl Wires {
         let mut wait = SENT_AGAIN_AFTER;
         loop {
             if !attempt.is_lost() {
-                let connected = TcpStream::connect(address).await;
+                if !self.backlogs().enter(port) {
+                    sleep(BACKLOG_PAUSE).await;
+                    continue;
+                }
+                let connected = TcpStream::connect(address)
+                    .await
+                    .inspect_err(|_| self.backlogs().refused(port));
                 // A fault that began while the request was on its way has taken it along.
                 if connected.is_ok() || !attempt.is_lost() {
                     attempt.end(&connected);

@@ -1,5 +1,6 @@
 //! The simulated network, as nodes and as clients use it.
 
+mod backlog;
 mod connecting;
 mod link_ledger;
 mod links;
@@ -7,8 +8,10 @@ mod outages;
 mod tap;
 mod wires;
 
+use std::future::poll_fn;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
+use std::pin::pin;
 use std::time::Duration;
 
 use cartwheel_actors::runtime::{Arriving, Listener, Network, Stream};
@@ -37,15 +40,18 @@ pub struct SimulatedNetwork {
 
 impl Network for SimulatedNetwork {
     fn listen(&self, address: String) -> LocalBoxFuture<'static, io::Result<Box<dyn Listener>>> {
-        let wires = self.wires.clone();
+        let (host, wires) = (self.host.clone(), self.wires.clone());
         Box::pin(async move {
             let port = address
                 .rsplit_once(':')
                 .and_then(|(_, port)| port.parse().ok());
             let port: u16 = port.ok_or(io::ErrorKind::InvalidInput)?;
             let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).await?;
+            let port = (turmoil::lookup(host), port);
+            wires.backlogs().clear(port);
             let doorway = Doorway {
                 listener,
+                port,
                 address,
                 wires,
             };
@@ -64,6 +70,7 @@ impl Network for SimulatedNetwork {
 
 struct Doorway {
     listener: TcpListener,
+    port: (IpAddr, u16),
     /// As peers know it: the listener itself only knows that it is bound to any.
     address: String,
     wires: Wires,
@@ -72,7 +79,12 @@ struct Doorway {
 impl Listener for Doorway {
     fn accept(&mut self) -> LocalBoxFuture<'_, io::Result<Box<dyn Arriving>>> {
         Box::pin(async move {
-            let (stream, address) = self.listener.accept().await?;
+            let mut accepted = pin!(self.listener.accept());
+            let accepted = poll_fn(|context| {
+                self.wires.backlogs().clear(self.port);
+                accepted.as_mut().poll(context)
+            });
+            let (stream, address) = accepted.await?;
             let wire = self.wires.end(stream, true)?;
             Ok(Box::new(Arrived(wire, address.ip())) as Box<dyn Arriving>)
         })

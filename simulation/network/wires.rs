@@ -17,6 +17,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use turmoil::net::TcpStream;
 
 use super::Links;
+use super::backlog::Backlogs;
 use super::outages::Outages;
 use crate::dice::Dice;
 
@@ -42,6 +43,7 @@ type Ends = BTreeMap<(String, String), Vec<Weak<Cut>>>;
 struct Shared {
     ends: Mutex<Ends>,
     outages: Outages,
+    backlogs: Backlogs,
     counts: Counts,
 }
 
@@ -71,6 +73,10 @@ struct Cut {
 }
 
 impl Wires {
+    pub(super) fn backlogs(&self) -> &Backlogs {
+        &self.shared.backlogs
+    }
+
     /// One end of a connection, as the host has it that calls.
     pub(super) fn end(&self, stream: TcpStream, is_accepted: bool) -> io::Result<Wire> {
         let ends = (host(stream.local_addr()?)?, host(stream.peer_addr()?)?);

@@ -61,3 +61,21 @@ fn a_counter_loses_no_increment_when_its_versions_are_folded() {
             .assert_clean();
     }
 }
+
+#[test]
+fn a_late_attempt_of_a_remove_takes_no_later_add() {
+    for seed in seeds() {
+        data_types::of_removes_that_arrive_after_later_adds(seed)
+            .run()
+            .assert_clean();
+    }
+}
+
+#[test]
+fn a_counter_expires_as_a_whole_though_an_owner_has_missed_its_start() {
+    for seed in seeds() {
+        data_types::of_a_counter_that_expires_as_a_whole(seed)
+            .run()
+            .assert_clean();
+    }
+}

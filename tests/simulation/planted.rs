@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 
 use bugs::BUGS;
-use bugs::Shown::{self, In, Only, With};
+use bugs::Shown::{self, In, Only, Showing, With};
 use cartwheel::failpoints::{PlantedBug, plant};
 use cartwheel_simulation::Report;
 use cartwheel_simulation::campaign::simulation_with;
@@ -92,7 +92,9 @@ fn every_planted_bug_is_found_and_all_of_them_show_every_violation() {
 /// The report of a run that shows what it must not.
 fn red(shown: &Shown, seed: u64) -> Option<Report> {
     let report = match shown {
-        Only(features) => simulation_with(seed, &features.iter().copied().collect()),
+        Only(features) | Showing(_, features) => {
+            simulation_with(seed, &features.iter().copied().collect())
+        }
         With(features) => {
             use FaultKind::*;
             let faults = [
@@ -111,7 +113,13 @@ fn red(shown: &Shown, seed: u64) -> Option<Report> {
     };
     let report = report.run();
     assert!(!report.trace.is_empty());
-    let is_red = !report.violations.is_empty() || !report.failures.is_empty();
+    let is_red = match shown {
+        Showing(wanted, _) => report
+            .violations
+            .iter()
+            .any(|violation| kind(violation) == *wanted),
+        _ => !report.violations.is_empty() || !report.failures.is_empty(),
+    };
     is_red.then_some(report)
 }
 

@@ -1,6 +1,6 @@
 //! Bucket changes, expiry, ordered keys, conditions, sets and counters, each in the execution that its rule is for.
 
-use cartwheel_client::{Bucket, BucketPolicy, Error, RequestError, ValueType};
+use cartwheel_client::{Bucket, BucketPolicy, Error, JobChange, JobKind, RequestError, ValueType};
 use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, links, millis, secs};
 use futures::TryStreamExt;
 use futures::future::join_all;
@@ -290,6 +290,75 @@ pub fn of_a_remove_beside_a_concurrent_add(seed: u64) -> Simulation {
         })
         .at(secs(5), Fault::partition(&[3], &[1, 2]))
         .at(secs(15), Fault::Mend(links(&[3], &[1, 2])))
+}
+
+/// The link to node 1 is held while removes are under way. They are sent again through node 2, the elements are added
+/// again, and then the first attempts arrive.
+pub fn of_removes_that_arrive_after_later_adds(seed: u64) -> Simulation {
+    let link = || vec![("node-1".to_owned(), "alice".to_owned())];
+    three_nodes(seed, "removes that arrive after later adds")
+        .client("alice", |cluster| async move {
+            cluster.until(secs(3)).await;
+            create(&cluster, |policy| policy.value_type = ValueType::Set).await?;
+            let (one, two) = (
+                at(&cluster, 1).await.set("cart"),
+                at(&cluster, 2).await.set("cart"),
+            );
+            let items: Vec<_> = (10..40_u64).map(|item| item.to_string()).collect();
+            for item in &items {
+                one.add(item).w(3).await?;
+            }
+            // Some removes have read their element, and have not deleted it yet, when the link is held.
+            let removes = items.iter().zip(0..).map(async |(item, turn)| {
+                cluster.until(millis(5_940 + 2 * turn)).await;
+                _ = one.remove(item).timeout(millis(150)).await;
+            });
+            let again = async {
+                cluster.until(millis(6_100)).await;
+                let again = items
+                    .iter()
+                    .map(async |item| two.remove(item).await.and(two.add(item).w(3).await));
+                join_all(again).await
+            };
+            let (_, added) = futures::join!(join_all(removes), again);
+            added.into_iter().try_for_each(|added| added.map(drop))?;
+            cluster.until(secs(12)).await;
+            expect(&cluster, &two.elements().await?, &items);
+            Ok(())
+        })
+        .at(secs(6), Fault::Hold(link()))
+        .at(secs(7), Fault::Release(link()))
+}
+
+/// An owner that has missed the first increment of a counter takes the second one.
+pub fn of_a_counter_that_expires_as_a_whole(seed: u64) -> Simulation {
+    three_nodes(seed, "a counter that expires as a whole")
+        .client("alice", |cluster| async move {
+            cluster.until(secs(3)).await;
+            create(&cluster, |policy| policy.value_type = ValueType::Counter).await?;
+            let two = at(&cluster, 2).await;
+            for job in [JobKind::Hints, JobKind::Repair] {
+                two.client().change_jobs(job, JobChange::Pause).await?;
+            }
+            cluster.until(secs(6)).await;
+            two.counter("visits").add(100).ttl(secs(10)).await?;
+            cluster.until(secs(13)).await;
+            at(&cluster, 1)
+                .await
+                .counter("visits")
+                .add(1)
+                .ttl(secs(10))
+                .await?;
+            expect(&cluster, &values(&two, "visits").await?, &["101"]);
+            cluster.until(secs(18)).await;
+            expect(&cluster, &values(&two, "visits").await?.len(), &0);
+            for job in [JobKind::Hints, JobKind::Repair] {
+                two.client().change_jobs(job, JobChange::Resume).await?;
+            }
+            Ok(())
+        })
+        .at(secs(5), Fault::Crash(vec![1]))
+        .at(secs(8), Fault::Restart(vec![1]))
 }
 
 /// Each restart draws new origins, whose versions the owners fold while they all increment.

@@ -1,6 +1,6 @@
 //! The planted bugs of the simulation, each with the run that shows it.
 
-use Shown::{In, Only, With};
+use Shown::{In, Only, Showing, With};
 use cartwheel::failpoints::PlantedBug;
 use cartwheel_simulation::FaultKind::*;
 use cartwheel_simulation::Feature::*;
@@ -12,6 +12,8 @@ use crate::cases;
 pub enum Shown {
     /// The random mix, with exactly these features.
     Only(&'static [Feature]),
+    /// As `Only`, and the run must show this kind of violation.
+    Showing(&'static str, &'static [Feature]),
     /// Puts and gets under everyday faults, with these further features.
     With(&'static [Feature]),
     /// A directed scenario.
@@ -34,18 +36,19 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
     ),
     (
         PlantedBug::BeginAWindowBlindly,
-        Only(&[
-            Counters,
-            Expiry,
-            Fault(Wipe),
-            Fault(CrashOne),
-            Fault(Isolate),
-        ]),
+        In(cases::data_types::of_a_counter_that_expires_as_a_whole),
+    ),
+    (
+        PlantedBug::VerifyByTheMidpoint,
+        Showing(
+            "Expired",
+            &[Cache, Expiry, Fault(LongOutage), Fault(LongClockError)],
+        ),
     ),
     (PlantedBug::DeleteCountersByDots, Only(&[Counters])),
     (
         PlantedBug::ObserveAtEachAttempt,
-        Only(&[Sets, Fault(Hold), Fault(Pause), Fault(SlowLinks)]),
+        In(cases::data_types::of_removes_that_arrive_after_later_adds),
     ),
     (
         PlantedBug::VerifyByTheMidpoint,
