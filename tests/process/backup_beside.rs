@@ -3,30 +3,32 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel::message::client::{MetadataExport, SliceRead, SliceWrite};
-use cartwheel_client::{Client, RequestError};
+use cartwheel::message::client::{SliceRead, SliceWrite};
+use cartwheel_client::RequestError;
+use futures::{StreamExt, stream};
 use tokio::time::sleep;
 
 use crate::backup::{interrupt, keys, on, put_all, start, until_complete};
 use crate::cluster::{Cluster, directory};
 use crate::command::run;
 use crate::secure::eventually;
-use crate::writer::assert_all_found;
+use crate::writer::{assert_all_found, value_of};
 
-async fn is_restoring(client: &Client) -> Option<()> {
-    client
-        .ask(&MetadataExport {})
-        .await
-        .ok()?
-        .restoring
-        .map(drop)
+async fn is_unhealthy(cluster: &Cluster) -> Option<()> {
+    (on(cluster, &["health"]).await.code != Some(0)).then_some(())
 }
 
 #[tokio::test]
 async fn gc_and_clients_wait_for_a_restore_whatever_the_operator_resumes() {
     let (original, repository, keys) = (start(1, 64).await, directory(), keys("key", 600));
     let target = repository.path().to_str().unwrap();
-    put_all(&original.client().await.bucket("default"), &keys).await;
+    let bucket = original.client().await.bucket("default");
+    // The dedup id of a replaced value makes GC close its origin.
+    let replace = async |key: &String| {
+        let old = bucket.put(key, "old").await.unwrap().context;
+        bucket.put(key, value_of(key)).context(old).await.unwrap();
+    };
+    stream::iter(&keys).for_each_concurrent(16, replace).await;
     on(&original, &["backup", target]).await.ok();
     let mut restored = Cluster::planned_of(3);
     for node in 1..=3 {
@@ -40,9 +42,10 @@ async fn gc_and_clients_wait_for_a_restore_whatever_the_operator_resumes() {
     for node in 1..=3 {
         until_complete(&mut restored, node).await;
     }
+    eventually(async || is_unhealthy(&restored).await.is_none().then_some(())).await;
     let copy = restored.client().await;
     let operator = async {
-        eventually(async || is_restoring(&copy).await).await;
+        eventually(async || is_unhealthy(&restored).await).await;
         on(&restored, &["jobs", "resume", "gc"]).await.ok();
         let (health, bucket) = (on(&restored, &["health"]).await, copy.bucket("default"));
         let get = bucket
@@ -51,7 +54,7 @@ async fn gc_and_clients_wait_for_a_restore_whatever_the_operator_resumes() {
             .await;
         (health, get, on(&restored, &["jobs"]).await.ok())
     };
-    let words = ["restore", target, "--rate", "15kB"];
+    let words = ["restore", target, "--rate", "25kB"];
     let (outcome, (health, get, jobs)) = tokio::join!(on(&restored, &words), operator);
     assert_eq!(outcome.json()["records"], 600);
     assert_all_found(&copy, 3, &keys).await;
@@ -96,7 +99,7 @@ async fn a_restore_does_not_end_while_the_cluster_differs_from_the_backup() {
     interrupt(
         &restored,
         &["restore", target, "--rate", "10kB"],
-        async || is_restoring(&copy).await,
+        async || is_unhealthy(&restored).await,
     )
     .await;
     copy.ask(&foreign).await.unwrap();
@@ -104,7 +107,7 @@ async fn a_restore_does_not_end_while_the_cluster_differs_from_the_backup() {
         .await
         .failed(3);
     assert!(error.contains("differs from the backup"), "{error}");
-    assert!(is_restoring(&copy).await.is_some());
+    assert!(is_unhealthy(&restored).await.is_some());
 }
 
 #[tokio::test]
