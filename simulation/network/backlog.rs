@@ -9,11 +9,11 @@ const BACKLOG_MAX: u32 = 30;
 
 /// For each port of a host, the connects since its listener last looked. A connect that was given up counts too.
 #[derive(Default)]
-pub(super) struct Backlogs(Mutex<BTreeMap<(IpAddr, u16), u32>>);
+pub struct Backlogs(Mutex<BTreeMap<(IpAddr, u16), u32>>);
 
 impl Backlogs {
     /// Counts a connect, unless the backlog is full.
-    pub(super) fn enter(&self, port: (IpAddr, u16)) -> bool {
+    pub fn enter(&self, port: (IpAddr, u16)) -> bool {
         let mut counts = self.counts();
         let count = counts.entry(port).or_default();
         let has_room = *count < BACKLOG_MAX;
@@ -21,13 +21,13 @@ impl Backlogs {
         has_room
     }
 
-    pub(super) fn refused(&self, port: (IpAddr, u16)) {
+    pub fn refused(&self, port: (IpAddr, u16)) {
         self.counts()
             .entry(port)
             .and_modify(|count| *count = count.saturating_sub(1));
     }
 
-    pub(super) fn clear(&self, port: (IpAddr, u16)) {
+    pub fn clear(&self, port: (IpAddr, u16)) {
         self.counts().remove(&port);
     }
 

@@ -16,8 +16,8 @@ use futures::task::AtomicWaker;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use turmoil::net::TcpStream;
 
-use super::Links;
 use super::backlog::Backlogs;
+use super::links::Links;
 use super::outages::Outages;
 use crate::dice::Dice;
 
