@@ -21,7 +21,6 @@ use tokio::io::split;
 use turmoil::net::TcpListener;
 
 pub use link_ledger::LinkFault;
-pub use links::Links;
 pub use outages::Outage;
 pub use tap::Tap;
 use wires::Wire;
