@@ -1,7 +1,7 @@
 //! A counter with one run of increments for each origin, as a PN-counter has one entry for each actor (Shapiro et al.,
 //! "A comprehensive study of Convergent and Commutative Replicated Data Types", 2011, section 3.1.3).
 //!
-//! A record has three kinds of versions, all with [`Shares`] as their value:
+//! A record has three kinds of versions, all with `Shares` as their value:
 //!
 //! - A **run** has the total of one origin. Each increment replaces it.
 //! - A **reset** says how far deletes have observed each run, since a run may have gone on before its origin heard of
