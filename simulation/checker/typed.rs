@@ -2,7 +2,7 @@
 //!
 //! - A read shows each item whose write it has to see, unless a delete or remove may have observed the item, or the
 //!   item may have expired.
-//! - A read shows no item that nobody has written, that has surely expired, or that was observed by a delete or remove
+//! - A read shows no item that no client has written, that has surely expired, or that was observed by a delete or remove
 //!   which the read has to see.
 
 use std::collections::BTreeSet;

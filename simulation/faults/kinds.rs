@@ -66,7 +66,7 @@ pub enum FaultKind {
     LongOutage,
     /// Once in a run, a wall clock is two hours off until about the end of the faults.
     LongClockError,
-    /// Once in a run, a node is lost for good, and has to be force-removed.
+    /// Once in a run, a node fails permanently, and has to be force-removed.
     Destroy,
 }
 

@@ -7,7 +7,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 /// Less than half of turmoil's 64: as many again may be on their way when a listener stops accepting.
 const BACKLOG_MAX: u32 = 30;
 
-/// For each port of a host, the connects since its listener last looked. A connect that was given up counts too.
+/// The length of the accept queue of each port, with the connects that their callers have cancelled.
 #[derive(Default)]
 pub struct Backlogs(Mutex<BTreeMap<(IpAddr, u16), u32>>);
 
