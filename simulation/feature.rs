@@ -173,8 +173,14 @@ impl Features {
                 self.0.remove(&feature);
             }
         }
-        // A second process is refused by the first one's answer at the member's address.
-        if self.has(Fault(FaultKind::Move)) || self.has(Fault(FaultKind::Destroy)) {
+        // A duplicate node is refused only while the original replies at the member's address. Until then it counts as
+        // the member, also for the phases of a layout change (REPLICATION.md, "Combined faults").
+        let excluding = [
+            Fault(FaultKind::Move),
+            Fault(FaultKind::Destroy),
+            LayoutChanges,
+        ];
+        if excluding.into_iter().any(|feature| self.has(feature)) {
             self.0.remove(&Fault(FaultKind::OpenTwice));
         }
     }
