@@ -241,6 +241,10 @@ pub enum PlantedBug {
     AcceptAnyCertificate = 111,
     /// The HTTP API serves a page of another origin.
     ServeAnyOrigin = 112,
+    /// A draining node tells a client that its requests in flight were not started.
+    DrainWithoutWaiting = 134,
+    /// A backup reads the owners before hinted handoff and anti-entropy have brought them every write.
+    BackUpUnrepaired = 135,
     /// The metadata does not keep the id of a deleted bucket, whose records become orphans.
     ForgetDeletedBuckets = 133,
     /// An owner that lacks a counter begins a new window of expiry without asking the other owners.
@@ -259,7 +263,7 @@ pub enum PlantedBug {
 
 impl PlantedBug {
     /// Every bug with its name.
-    pub const ALL: [(&'static str, Self); 121] = [
+    pub const ALL: [(&'static str, Self); 123] = [
         ("acknowledge-before-write", Self::AcknowledgeBeforeWrite),
         ("skip-the-overlay", Self::SkipTheOverlay),
         ("reuse-an-origin", Self::ReuseAnOrigin),
@@ -386,6 +390,8 @@ impl PlantedBug {
         ("let-readers-write", Self::LetReadersWrite),
         ("accept-any-certificate", Self::AcceptAnyCertificate),
         ("serve-any-origin", Self::ServeAnyOrigin),
+        ("drain-without-waiting", Self::DrainWithoutWaiting),
+        ("back-up-unrepaired", Self::BackUpUnrepaired),
         ("forget-deleted-buckets", Self::ForgetDeletedBuckets),
         ("begin-a-window-blindly", Self::BeginAWindowBlindly),
         ("delete-counters-by-dots", Self::DeleteCountersByDots),

@@ -9,7 +9,7 @@ pub enum CursorError {
     /// Too few bytes for a cursor.
     #[error("{len} bytes are too few; a cursor has at least {len_min}")]
     TooShort { len: u64, len_min: u64 },
-    /// The checksum or the key is wrong.
+    /// The cursor was changed, or comes from another cluster.
     #[error("it is damaged or does not come from a listing")]
     Damaged,
     /// The cursor belongs to another bucket.

@@ -101,7 +101,7 @@ fn a_bad_frame_close_behind_the_greeting_is_refused_behind_the_welcome() {
 fn an_unknown_kind_and_a_nodes_kind_are_refused_and_the_connection_lives() {
     with_nodes(3, |cluster| async move {
         let mut raw = Raw::greeted(&cluster).await;
-        for kind in [61, 64, 80, 0x8000] {
+        for kind in [30, 64, 80, 0x8000] {
             raw.ask(Kind(kind), 5, Bytes::new()).await;
             assert_eq!(raw.error().await, RequestError::UnknownKind { kind });
         }

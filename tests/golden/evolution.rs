@@ -27,8 +27,8 @@ fn an_unknown_field_is_ignored_in_every_message_of_clients() {
         let mut value = value_of(&example);
         let unknown = Value::Array(vec!["of a newer version".into()]);
         match (&mut value, example.kind.0) {
-            (Value::Map(fields), 1 | 32..64) => fields.push(("unheard_of".into(), unknown)),
-            (Value::Array(fields), 16..32) if !is_outcomes => fields.push(unknown),
+            (Value::Map(fields), 1 | 31..64) => fields.push(("unheard_of".into(), unknown)),
+            (Value::Array(fields), 16..31) if !is_outcomes => fields.push(unknown),
             _ => continue,
         }
         assert_eq!(

@@ -23,6 +23,7 @@ macro_rules! with_messages {
                 21 PutBatch => Outcomes<PutDone>: Client Batch Write Write;
                 22 DeleteBatch => Outcomes<Deleted>: Client Batch Write Write;
                 23 Scan => Scanned: Client Cold Read Read;
+                31 Survey => Vec<MemberStatus>: Client Cold Read Monitor;
                 32 BucketCreate => BucketDescription: Client Cold Write Admin;
                 33 BucketList => Vec<BucketDescription>: Client Cold Read Monitor;
                 34 Status => StatusDescription: Anyone Cold Read Monitor;
@@ -40,18 +41,19 @@ macro_rules! with_messages {
                 46 Tombstone => TombstoneDescription: Client Cold Read Read;
                 47 Founding => FoundingDescription: Client Cold Read Join;
                 48 LayoutCancel => ClusterDescription: Client Cold Write Admin;
-                49 RepairNow => RepairDescription: Anyone Cold Write Admin;
+                49 RepairNow => RepairDescription: Anyone Cold Write Backup;
                 50 MemberChange => ClusterDescription: Client Cold Write Admin;
                 51 JobsChange => JobsDescription: Client Cold Write Admin;
                 52 UserList => Vec<UserDescription>: Client Cold Read Admin;
                 53 UserChange => Vec<UserDescription>: Client Cold Write Admin;
-                54 SliceRead => SlicePage: Anyone Cold Read Admin;
-                55 SliceLeaves => SliceSums: Client Cold Read Admin;
+                54 SliceRead => SlicePage: Anyone Cold Read Backup;
+                55 SliceLeaves => SliceSums: Client Cold Read Backup;
                 56 SliceWrite => SliceWritten: Client Cold Write Admin;
-                57 MetadataExport => ExportedMetadata: Client Cold Read Admin;
+                57 MetadataExport => ExportedMetadata: Client Cold Read Backup;
                 58 RestoreBegin => (): Client Cold Write Admin;
                 59 RestoreEnd => (): Client Cold Write Admin;
                 60 RecordMerge => (): Client Cold Write Admin;
+                61 BackupEnd => (): Client Cold Write Backup;
                 62 BucketChange => Vec<BucketDescription>: Client Cold Write Admin;
                 63 BucketSizes => Vec<BucketSize>: Client Cold Read Monitor;
             }
@@ -128,7 +130,7 @@ impl Kind {
 
     /// Whether the kind's structs are encoded as maps with field names, as handshake and admin messages are.
     pub fn has_named_fields(self) -> bool {
-        matches!(self.0, 1 | 32..64)
+        matches!(self.0, 1 | 31..64)
     }
 
     /// Whether the kind belongs to an extension.
@@ -192,6 +194,7 @@ pub enum Permission {
     Monitor,
     Read,
     Write,
+    Backup,
     Admin,
     /// A node that joins, or an admin.
     Join,

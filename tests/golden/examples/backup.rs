@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
+use cartwheel::message::client::BackupEnd;
 use cartwheel::message::client::{
     ExportedMetadata, ExportedUser, Grant, MetadataExport, PasswordHash, RecordMerge, RestoreBegin,
     RestoreEnd, Role,
@@ -38,6 +39,8 @@ pub fn examples() -> Vec<Example> {
         record: Record::new().encode(),
     };
     vec![
+        request("the end of a backup", BackupEnd {}),
+        reply::<BackupEnd>("recorded", ()),
         request("without fields", MetadataExport {}),
         reply::<MetadataExport>("during a restore", exported),
         request(

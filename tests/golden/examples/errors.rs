@@ -281,6 +281,10 @@ fn between_nodes() -> Vec<(&'static str, RequestError)> {
     let node = NodeId(2);
     vec![
         (
+            "Decommissioned",
+            RequestError::Decommissioned { node: NodeId(4) },
+        ),
+        (
             "DuplicateNode",
             RequestError::DuplicateNode {
                 node,

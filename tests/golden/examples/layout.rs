@@ -268,6 +268,7 @@ fn epoch() -> Epoch {
                 request: 4711,
             }),
             commands: vec![4711],
+            last_backup_ms: 1_700_000_000_000,
         },
     }
 }

@@ -12,6 +12,7 @@ use cartwheel::message::client::{
     MemberDescription, PeerRepair, PeerStatus, Repair, RepairDescription, RepairNow, Ring,
     RingDescription, ShardStatus, SliceProof, Status, StatusDescription,
 };
+use cartwheel::message::client::{MemberStatus, Survey, TlsStatus};
 use cartwheel::node::{NodeId, StoreId};
 use cartwheel::store::DiskUsage;
 use cartwheel::version::SecretDigest;
@@ -20,6 +21,20 @@ use super::{Example, reply, request};
 
 pub fn examples() -> Vec<Example> {
     vec![
+        request("the status of all members", Survey {}),
+        reply::<Survey>(
+            "one member is silent",
+            vec![
+                MemberStatus {
+                    node: NodeId(1),
+                    status: Some(status()),
+                },
+                MemberStatus {
+                    node: NodeId(2),
+                    status: None,
+                },
+            ],
+        ),
         request("of the node that is asked", Status {}),
         reply::<Status>(
             "one shard, one peer, two extensions, one of which did not answer",
@@ -149,6 +164,12 @@ fn status() -> StatusDescription {
             ),
             extension("index", ExtensionState::Ended { cause: cause() }),
         ],
+        is_serving: true,
+        has_bad_configuration: false,
+        tls: Some(TlsStatus {
+            has_expired: false,
+            has_bad_files: true,
+        }),
     }
 }
 

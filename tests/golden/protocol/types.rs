@@ -13,6 +13,10 @@ use cartwheel::layout::{EpochRecord, MemberEvent, View};
 use cartwheel::listing::CursorError;
 use cartwheel::membership::MemberState;
 use cartwheel::message::client::{
+    BackupEnd, ExportedMetadata, ExportedUser, MemberStatus, MetadataExport, RecordMerge,
+    RestoreBegin, RestoreEnd, Survey, TlsStatus,
+};
+use cartwheel::message::client::{
     BucketChange, BucketCreate, BucketDescription, BucketEdit, BucketList, BucketSize, BucketSizes,
     BucketUpdate, ClockStatus, Cluster, ClusterDescription, ClusterMember, Condition, Counters,
     CountersDescription, Delete, DeleteBatch, Deleted, ErrorKind, Explain, ExplainEvent,
@@ -26,9 +30,6 @@ use cartwheel::message::client::{
     SliceProof, SliceRead, SliceSums, SliceWrite, SliceWritten, StagedChange, Status,
     StatusDescription, Tombstone, TombstoneDescription, TombstoneWait, Update, UserChange,
     UserDescription, UserEdit, UserList,
-};
-use cartwheel::message::client::{
-    ExportedMetadata, ExportedUser, MetadataExport, RecordMerge, RestoreBegin, RestoreEnd,
 };
 use cartwheel::message::hello::{Hello, PeerKind, RebuildState, VersionRange, Welcome};
 use cartwheel::message::{Kind, TABLE};
@@ -56,6 +57,9 @@ fn structs() -> Vec<(&'static str, Shape)> {
         BucketDescription,
         BucketList,
         ClockStatus,
+        TlsStatus,
+        Survey,
+        MemberStatus,
         Cluster,
         ClusterDescription,
         ClusterMember,
@@ -126,6 +130,7 @@ fn others() -> Vec<(&'static str, Shape)> {
         RecordMerge,
         RestoreBegin,
         RestoreEnd,
+        BackupEnd,
         SliceLeaves,
         SlicePage,
         SliceRead,

@@ -58,3 +58,7 @@ pub struct RecordMerge {
     /// The encoded record.
     pub record: Bytes,
 }
+
+/// Records in the cluster metadata that a backup is complete now, for the metric of the last backup.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackupEnd {}

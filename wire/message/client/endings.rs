@@ -1,10 +1,10 @@
 //! Possible errors of each kind of request.
 
 use super::{
-    BucketChange, BucketCreate, Delete, DeleteBatch, Get, GetBatch, JobsChange, LayoutCancel,
-    LayoutCommit, LayoutPlan, LayoutStage, List, Locate, MemberChange, Put, PutBatch, RecordMerge,
-    RequestError, RestoreBegin, RestoreEnd, Scan, SliceLeaves, SliceRead, SliceWrite, Tombstone,
-    UserChange,
+    BackupEnd, BucketChange, BucketCreate, Delete, DeleteBatch, Get, GetBatch, JobsChange,
+    LayoutCancel, LayoutCommit, LayoutPlan, LayoutStage, List, Locate, MemberChange, Put, PutBatch,
+    RecordMerge, RequestError, RestoreBegin, RestoreEnd, Scan, SliceLeaves, SliceRead, SliceWrite,
+    Tombstone, UserChange,
 };
 use crate::message::hello::Hello;
 use crate::message::{Kind, Message};
@@ -13,10 +13,10 @@ impl RequestError {
     /// Whether a client's request of this kind can end with this error. Few errors fail a whole batch. An item of a
     /// batch can fail with the errors of a single request, or with `AnswerTooLarge`.
     pub fn can_end(&self, kind: Kind) -> bool {
-        // `RestoreBegin` creates buckets and users. `RestoreEnd` changes a setting, as `JobsChange` does.
+        // `RestoreBegin` creates buckets and users. `RestoreEnd` and `BackupEnd` change a setting, as `JobsChange` does.
         match kind {
             RestoreBegin::KIND => self.ends(BucketCreate::KIND) || self.ends(UserChange::KIND),
-            RestoreEnd::KIND => self.ends(JobsChange::KIND),
+            RestoreEnd::KIND | BackupEnd::KIND => self.ends(JobsChange::KIND),
             RecordMerge::KIND => is_of_merges(self) || self.ends(kind),
             _ => self.ends(kind),
         }
@@ -87,6 +87,7 @@ impl RequestError {
             | Self::AnswerTooLarge { .. }
             | Self::DuplicateNode { .. }
             | Self::ForceRemoved { .. }
+            | Self::Decommissioned { .. }
             | Self::SettingDiffers(_)
             | Self::TooManyConnections { .. }
             | Self::CallTooLarge { .. }

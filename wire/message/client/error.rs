@@ -353,6 +353,11 @@ pub enum RequestError {
         "a node has sent a reply that does not decode ({cause}): check that all nodes run the same version"
     )]
     BadReply { cause: String },
+    /// With TLS, the certificate of a decommissioned node opens no link.
+    #[error(
+        "{node} has left the cluster: to bring it back, run `cartwheel cluster join {node}` and start it"
+    )]
+    Decommissioned { node: NodeId },
     /// An error of a newer node, whose details this version can't decode.
     #[error("{message}")]
     Other { kind: ErrorKind, message: String },

@@ -77,6 +77,7 @@ impl RequestError {
             | Self::UnsupportedVersion { .. }
             | Self::DuplicateNode { .. }
             | Self::ForceRemoved { .. }
+            | Self::Decommissioned { .. }
             | Self::SettingDiffers(_)
             | Self::LayoutRefused { .. }
             | Self::TlsRequired

@@ -21,7 +21,8 @@ mod tombstone;
 mod users;
 
 pub use backup::{
-    ExportedMetadata, ExportedUser, MetadataExport, RecordMerge, RestoreBegin, RestoreEnd,
+    BackupEnd, ExportedMetadata, ExportedUser, MetadataExport, RecordMerge, RestoreBegin,
+    RestoreEnd,
 };
 pub use bucket::{
     BucketChange, BucketCreate, BucketDescription, BucketEdit, BucketList, BucketSize, BucketSizes,
@@ -46,10 +47,10 @@ pub use list::{List, Listed, Scan, Scanned};
 pub use repair::{PeerRepair, Repair, RepairDescription, RepairNow, SliceProof};
 pub use reply::ClientReply;
 pub use slices::{SliceLeaves, SlicePage, SliceRead, SliceSums, SliceWrite, SliceWritten};
-pub use status::RebuildStatus;
 pub use status::{
-    ClockStatus, ExtensionState, ExtensionStatus, Locate, Located, MemberDescription, PeerStatus,
-    Ring, RingDescription, ShardStatus, Status, StatusDescription,
+    ClockStatus, ExtensionState, ExtensionStatus, Locate, Located, MemberDescription, MemberStatus,
+    PeerStatus, RebuildStatus, Ring, RingDescription, ShardStatus, Status, StatusDescription,
+    Survey, TlsStatus,
 };
 pub use tombstone::{Tombstone, TombstoneDescription, TombstoneWait};
 pub use users::{

@@ -43,6 +43,34 @@ pub struct StatusDescription {
     pub peers: Vec<PeerStatus>,
     /// One entry per extension.
     pub extensions: Vec<ExtensionStatus>,
+    /// False while the node starts or drains.
+    pub is_serving: bool,
+    /// Whether the node's configuration files have changed, so that the node would not start again.
+    pub has_bad_configuration: bool,
+    /// `None` without TLS.
+    pub tls: Option<TlsStatus>,
+}
+
+/// The state of a node's TLS files.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct TlsStatus {
+    /// Whether the node's certificate has expired, or all its CAs have.
+    pub has_expired: bool,
+    /// Whether the files have changed and can't be used, so that the node would not start again.
+    pub has_bad_files: bool,
+}
+
+/// Requests the status of every member that has not left, which the replying node fetches over its links.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Survey {}
+
+/// One member's part of a [`Survey`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MemberStatus {
+    pub node: NodeId,
+    /// `None` if the member did not reply.
+    pub status: Option<StatusDescription>,
 }
 
 /// The offset of a node's wall clock from the cluster time.

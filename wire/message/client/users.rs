@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 /// The bucket name of a grant on all buckets, and on the cluster itself.
 pub const ALL_BUCKETS: &str = "*";
 
-/// What a user may do with a bucket. Each role includes the roles before it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+/// What a user may do with a bucket.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
@@ -18,6 +18,15 @@ pub enum Role {
     Write,
     /// Create the bucket. On all buckets: change the cluster, its jobs and its users.
     Admin,
+    /// Read, and back up the cluster with its password hashes. Granted only on all buckets.
+    Backup,
+}
+
+impl Role {
+    /// Whether this role allows all that `other` allows.
+    pub fn includes(self, other: Self) -> bool {
+        self == other || self == Self::Admin || other == Self::Read
+    }
 }
 
 impl fmt::Display for Role {
@@ -26,6 +35,7 @@ impl fmt::Display for Role {
             Self::Read => "read",
             Self::Write => "write",
             Self::Admin => "admin",
+            Self::Backup => "backup",
         })
     }
 }
