@@ -10,6 +10,10 @@ use crate::message::client::{
     ALL_BUCKETS, ExportedUser, Grant, Password, RequestError, Role, UserChange, UserEdit,
 };
 
+/// The most memory in KiB, passes and lanes of an imported hash: about three times those of a node's own hashes.
+const HASH_COSTS_MAX: [(&str, u32); 3] = [("m=", 65_536), ("t=", 6), ("p=", 4)];
+const HASH_LEN_MAX: usize = 256;
+
 /// A change with the hash of its password, if it sets one.
 #[derive(Debug)]
 pub struct HashedChange {
@@ -44,7 +48,11 @@ impl Users {
             }
             (UserEdit::Password(password), _) => check_password(password).map(Some),
             (UserEdit::Grant(Grant { bucket, role }), Some(user))
-                if bucket != ALL_BUCKETS && user.roles.get(ALL_BUCKETS) > Some(role) =>
+                if bucket != ALL_BUCKETS
+                    && user
+                        .roles
+                        .get(ALL_BUCKETS)
+                        .is_some_and(|all| all != role && all.includes(*role)) =>
             {
                 Err(covered(name))
             }
@@ -84,6 +92,9 @@ impl Users {
                 change,
                 request: 0,
             })?;
+            password
+                .iter()
+                .try_for_each(|hash| check_hash(name, hash))?;
             let user = User {
                 password: password.clone(),
                 since,
@@ -92,6 +103,13 @@ impl Users {
             self.0.entry(name.clone()).or_insert(user);
         }
         self.check_limits()
+    }
+
+    /// Revokes all roles on a deleted bucket, since a new bucket of that name may belong to other users.
+    pub fn revoke_all(&mut self, bucket: &str) {
+        for user in self.0.values_mut() {
+            user.roles.remove(bucket);
+        }
     }
 
     fn is_last_certificate_admin(&self, name: &str) -> bool {
@@ -182,7 +200,40 @@ fn check_password(password: &Password) -> Result<&Password, RequestError> {
     }
 }
 
-fn check_grant(Grant { bucket, .. }: &Grant) -> Result<(), RequestError> {
+/// Refuses a hash from a backup whose verification would cost much more than that of a node's own hashes.
+fn check_hash(name: &str, PasswordHash(hash): &PasswordHash) -> Result<(), RequestError> {
+    let parameters = hash
+        .strip_prefix("$argon2id$v=19$")
+        .and_then(|rest| rest.split_once('$'));
+    let parameters: Vec<&str> = parameters
+        .map_or("", |(parameters, _)| parameters)
+        .split(',')
+        .collect();
+    let is_within = |(text, (prefix, limit)): (&&str, (&str, u32))| {
+        text.strip_prefix(prefix)
+            .and_then(|number| number.parse::<u32>().ok())
+            .is_some_and(|number| number <= limit)
+    };
+    if hash.len() <= HASH_LEN_MAX
+        && parameters.len() == HASH_COSTS_MAX.len()
+        && parameters.iter().zip(HASH_COSTS_MAX).all(is_within)
+    {
+        return Ok(());
+    }
+    let limits = HASH_COSTS_MAX
+        .map(|(prefix, limit)| format!("{prefix}{limit}"))
+        .join(",");
+    Err(bad(format!(
+        "the password hash of {name} is not argon2id with at most {limits}: restore with --without-users"
+    )))
+}
+
+fn check_grant(Grant { bucket, role }: &Grant) -> Result<(), RequestError> {
+    if *role == Role::Backup && bucket != ALL_BUCKETS {
+        return Err(bad(
+            "a backup holds all buckets: grant the role backup without a bucket",
+        ));
+    }
     match bucket == ALL_BUCKETS || is_plain_name(bucket) {
         true => Ok(()),
         false => Err(bad(

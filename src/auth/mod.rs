@@ -8,7 +8,7 @@ mod request;
 mod users;
 
 pub use edit::HashedChange;
-pub use principal::{Principal, node_of};
+pub use principal::{Authority, Principal, node_of};
 pub use request::{audited, bucket_of};
 pub use users::{User, Users};
 

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use crate::message::Kind;
 use crate::node::NodeId;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,4 +34,13 @@ pub fn node_of(common_name: &str) -> Option<NodeId> {
     let node = NodeId(common_name.strip_prefix("node-")?.parse().ok()?);
     // "node-03" and "node-+3" parse too, but are names of users.
     (node.to_string() == common_name).then_some(node)
+}
+
+/// The sender of a command, and the permission that the command needs.
+#[derive(Clone, Debug)]
+pub struct Authority {
+    pub principal: Principal,
+    pub kind: Kind,
+    /// The bucket that the command names.
+    pub bucket: Option<String>,
 }

@@ -2,6 +2,8 @@
 
 use std::fmt::Debug;
 
+use crate::limits::{BUCKET_NAME_LEN_MAX, USERS_MAX};
+use crate::message::client::MetadataExport;
 use crate::message::client::{
     BucketChange, BucketCreate, JobsChange, LayoutCommit, LayoutStage, List, Locate, MemberChange,
     RequestError, RestoreBegin, Scan, Tombstone, UserChange,
@@ -28,9 +30,12 @@ pub fn bucket_of(kind: Kind, body: &[u8]) -> Result<Option<String>, RequestError
     })
 }
 
-/// An administrative command with its arguments, on one line and without passwords. `None` for a query.
+/// An administrative command with its arguments, on one line and without passwords. `None` for a query,
+/// except for the export of the password hashes.
 pub fn audited(kind: Kind, body: &[u8]) -> Option<String> {
-    let entry = kind.entry().filter(|entry| entry.access == Access::Write)?;
+    let entry = kind
+        .entry()
+        .filter(|entry| entry.access == Access::Write || kind == MetadataExport::KIND)?;
     let command = match kind {
         BucketCreate::KIND => shown::<BucketCreate>(body),
         BucketChange::KIND => shown::<BucketChange>(body),
@@ -38,11 +43,35 @@ pub fn audited(kind: Kind, body: &[u8]) -> Option<String> {
         LayoutCommit::KIND => shown::<LayoutCommit>(body),
         LayoutStage::KIND => shown::<LayoutStage>(body),
         MemberChange::KIND => shown::<MemberChange>(body),
-        RestoreBegin::KIND => shown::<RestoreBegin>(body),
+        RestoreBegin::KIND => shown_restore(body),
         UserChange::KIND => shown::<UserChange>(body),
         _ => None,
     };
     Some(command.unwrap_or_else(|| entry.name.to_owned()))
+}
+
+/// The policies of many buckets would push the users off the line.
+fn shown_restore(body: &[u8]) -> Option<String> {
+    let RestoreBegin {
+        backup,
+        buckets,
+        users,
+    } = decode(RestoreBegin::KIND, body).ok()?;
+    let names: Vec<&str> = users
+        .iter()
+        .take(USERS_MAX)
+        .map(|user| &*user.name)
+        .collect();
+    let command = format!(
+        "RestoreBegin {{ buckets: {}, users: {names:?}, backup: {backup:?} }}",
+        buckets.len()
+    );
+    Some(
+        command
+            .chars()
+            .take(AUDITED_LEN_MAX + USERS_MAX * (BUCKET_NAME_LEN_MAX + 4))
+            .collect(),
+    )
 }
 
 fn shown<M: Message + Debug>(body: &[u8]) -> Option<String> {

@@ -153,3 +153,29 @@ fn the_audit_log_has_no_password_and_one_line_for_a_command() {
         "{line}"
     );
 }
+
+#[test]
+fn a_backup_brings_no_password_hash_that_costs_far_more_than_a_login() {
+    let is_imported = |parameters: &str| {
+        let password = Some(PasswordHash(format!(
+            "$argon2id$v=19${parameters}$c2FsdA$aGFzaA"
+        )));
+        let user = crate::message::client::ExportedUser {
+            name: "ada".to_owned(),
+            password,
+            grants: Vec::new(),
+        };
+        Users::default().import(&[user], 1).is_ok()
+    };
+    assert!(is_imported("m=19456,t=2,p=1"));
+    assert!(
+        ![
+            "m=65537,t=2,p=1",
+            "m=19456,t=7,p=1",
+            "m=19456,t=2",
+            "m=8,t=2,p=1,m=65537"
+        ]
+        .into_iter()
+        .any(is_imported)
+    );
+}

@@ -24,7 +24,7 @@ pub struct User {
 
 impl User {
     pub(super) fn has(&self, role: Role, bucket: &str) -> bool {
-        let granted = |bucket| self.roles.get(bucket).is_some_and(|own| *own >= role);
+        let granted = |bucket| self.roles.get(bucket).is_some_and(|own| own.includes(role));
         granted(ALL_BUCKETS) || granted(bucket)
     }
 
@@ -117,6 +117,7 @@ impl Users {
             Permission::Read => Role::Read,
             Permission::Write if failpoints::is_planted(PlantedBug::LetReadersWrite) => Role::Read,
             Permission::Write => Role::Write,
+            Permission::Backup => Role::Backup,
             Permission::Admin | Permission::Join => Role::Admin,
         };
         let bucket = bucket.unwrap_or(ALL_BUCKETS);

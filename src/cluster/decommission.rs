@@ -57,15 +57,22 @@ impl Ring {
 
     /// Whether a node may stop permanently: the node is drained, and a majority of the members gossip its current
     /// entry. That majority then has the drain report, which tombstone GC needs, and has no join command for the node.
+    /// The `refusing` members, which refuse the node's links as those of a node that has left, know as much.
     pub fn may_end(
         &self,
         node: NodeId,
         list: &MemberList,
         digests: &[Vec<MemberVersions>],
+        refusing: usize,
     ) -> bool {
         let is_same = |known: &&MemberVersions| list.get(node).is_some_and(|own| known.are_of(own));
         let informed = digests.iter().flatten().filter(is_same).count();
-        self.is_drained(node, list) && 2 * informed > self.layout.members().len()
+        let informed = if self.is_drained(node, list) {
+            informed
+        } else {
+            0
+        };
+        2 * (informed + refusing) > self.layout.members().len()
     }
 
     /// Former members that may still hold data in the next epoch, which has the members `next` and the number `since`.
@@ -189,12 +196,13 @@ mod tests {
         let first = Ring::new(Arc::new(first), [Bucket::default_bucket(3)]);
         let [full, drained] = [1, 2].map(|drained_epoch| list(MemberState::Leaving, drained_epoch));
         let (second, recalled) = (after(&first, &full), list(MemberState::Active, 2));
-        let may_end = |own, known: [_; 2]| second.may_end(LEAVING, own, &known.map(digest));
+        let may_end = |own, known: [_; 2]| second.may_end(LEAVING, own, &known.map(digest), 0);
         assert!(may_end(&drained, [&drained, &drained]));
         assert!(!may_end(&full, [&full, &full]));
         assert!(!may_end(&drained, [&drained, &full]));
         assert!(!may_end(&drained, [&drained, &recalled]));
         assert!(!may_end(&recalled, [&recalled, &recalled]));
+        assert!(second.may_end(LEAVING, &full, &[], 2) && !second.may_end(LEAVING, &full, &[], 1));
         assert!(!first.is_drained(LEAVING, &drained), "nothing is committed");
     }
 }

@@ -175,6 +175,9 @@ impl Ring {
                     .drain(..(metadata.deleted.len() + 1).saturating_sub(DELETED_BUCKETS_MAX));
                 metadata.deleted.push(id);
             }
+            if next.is_none() {
+                metadata.users.revoke_all(name);
+            }
             metadata.buckets.extend(next);
         })))
     }

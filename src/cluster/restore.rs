@@ -5,6 +5,7 @@ use crate::layout::{Epoch, Metadata};
 use crate::limits::{BUCKETS_MAX, N_MAX};
 use crate::message::client::{ExportedMetadata, RequestError, RestoreBegin};
 use crate::ring::Ring;
+use crate::time::WallTime;
 
 impl Ring {
     pub fn export_metadata(&self) -> ExportedMetadata {
@@ -16,6 +17,14 @@ impl Ring {
             restoring: metadata.restoring.clone(),
             deleted: metadata.deleted.clone(),
         }
+    }
+
+    /// The layout after a backup that has ended at this time.
+    pub fn with_backup(&self, WallTime(ended_ms): WallTime) -> Epoch {
+        self.layout
+            .state()
+            .epoch
+            .revised(|metadata| metadata.last_backup_ms = ended_ms)
     }
 
     /// The id of the backup whose restore has begun and not ended.
@@ -68,6 +77,15 @@ impl Ring {
                     .map_err(|error| RequestError::BadBucket {
                         cause: error.to_string(),
                     })?;
+                if let Some(other) = begin
+                    .buckets
+                    .iter()
+                    .find(|other| other.id == bucket.id && other.name != bucket.name)
+                {
+                    return Err(RequestError::BucketExists {
+                        name: other.name.clone(),
+                    });
+                }
                 next.buckets.retain(|bucket| bucket.id != own.id);
                 next.deleted.retain(|id| *id != bucket.id);
                 next.deleted
@@ -148,7 +166,9 @@ mod tests {
         };
         let user = |name: &str| ExportedUser {
             name: name.to_owned(),
-            password: Some(PasswordHash("$argon2id$".to_owned())),
+            password: Some(PasswordHash(
+                "$argon2id$v=19$m=19456,t=2,p=1$c2FsdA$aGFzaA".to_owned(),
+            )),
             grants: Vec::new(),
         };
         RestoreBegin {

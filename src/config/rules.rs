@@ -74,7 +74,7 @@ pub enum Rule {
 }
 
 /// The rule of every setting, in the order of `default.toml`.
-pub(super) const RULES: [(&str, Rule); 51] = [
+pub(super) const RULES: [(&str, Rule); 52] = [
     ("node.id", Rule::Between(1, i64::MAX)),
     ("node.client", Rule::AddressOrEmpty),
     ("node.bridge", Rule::AddressOrEmpty),
@@ -93,6 +93,7 @@ pub(super) const RULES: [(&str, Rule); 51] = [
     ("listen.http", Rule::AddressOrOff),
     ("listen.http_hosts", Rule::Text(TEXT_LEN_MAX)),
     ("listen.insecure", Rule::Flag),
+    ("listen.drain_ms", Rule::Between(0, TIME_MS_MAX)),
     ("tls.ca", Rule::Text(TEXT_LEN_MAX)),
     ("tls.certificate", Rule::Text(TEXT_LEN_MAX)),
     ("tls.key", Rule::Text(TEXT_LEN_MAX)),

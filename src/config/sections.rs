@@ -104,6 +104,8 @@ pub struct ListenSection {
     pub http_hosts: String,
     /// Whether addresses other than loopback are allowed without TLS.
     pub insecure: bool,
+    /// How long a stopping node is unready and still serves.
+    pub drain_ms: u32,
 }
 
 /// The paths of a node's PEM files: all three, or all empty.

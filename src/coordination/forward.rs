@@ -101,6 +101,12 @@ impl Forwarding {
         }
     }
 
+    pub(super) fn on_peer_drained<C>(&mut self, peer: NodeId, step: &mut Step<'_, C>) {
+        if self.ended(peer, step) {
+            self.try_next(step);
+        }
+    }
+
     /// Removes an owner from `in_flight`. Returns false if the owner had no request in flight.
     fn ended<C>(&mut self, owner: NodeId, step: &Step<'_, C>) -> bool {
         let place = step.common.replica_set.place(owner);

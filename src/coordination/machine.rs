@@ -214,15 +214,33 @@ impl<C> Coordinator<C> {
 
     /// Notes that the link to a peer is down: requests in flight to the peer get no reply.
     pub fn on_peer_down(&mut self, peer: NodeId, now: Moment, effects: &mut Vec<Effect<C>>) {
+        self.end_requests_to(peer, now, effects, |state, step| {
+            state.on_peer_down(peer, step)
+        });
+    }
+
+    /// Like [`Self::on_peer_down`], for a peer that has drained: it has started no request that it has not answered.
+    pub fn on_peer_drained(&mut self, peer: NodeId, now: Moment, effects: &mut Vec<Effect<C>>) {
+        self.end_requests_to(peer, now, effects, |state, step| match state {
+            State::Forward(forward) => forward.on_peer_drained(peer, step),
+            state => state.on_peer_down(peer, step),
+        });
+    }
+
+    fn end_requests_to(
+        &mut self,
+        peer: NodeId,
+        now: Moment,
+        effects: &mut Vec<Effect<C>>,
+        end: impl Fn(&mut State, &mut Step<'_, C>),
+    ) {
         // Mark the peer as down first, or an operation could retry the same peer.
         self.peers.down(peer, now);
         for id in self
             .operations
             .ids_where(|operation| operation.involves(peer))
         {
-            self.step(id, now, effects, |state, step| {
-                state.on_peer_down(peer, step)
-            });
+            self.step(id, now, effects, &end);
         }
     }
 

@@ -84,11 +84,14 @@ impl KeyRequest {
         }
     }
 
-    /// The kind of message whose role the request needs. Raw increments could hide the later increments of others.
-    pub fn kind_for_role(&self) -> Kind {
+    /// The kind of message whose role the request needs, and the bucket of that role; `None` for all buckets. Raw
+    /// increments could hide the later increments of others.
+    pub fn needed_role(&self) -> (Kind, Option<&str>) {
         match self {
-            Self::Put(put) if put.update == Some(Update::MergeIncrements) => RecordMerge::KIND,
-            _ => self.kind(),
+            Self::Put(put) if put.update == Some(Update::MergeIncrements) => {
+                (RecordMerge::KIND, None)
+            }
+            _ => (self.kind(), Some(self.bucket())),
         }
     }
 

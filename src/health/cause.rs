@@ -48,6 +48,14 @@ pub enum Cause {
     ClockOff { node: NodeId, clock: ClockStatus },
     /// An operator has paused a background job. The job stays paused across restarts.
     JobPaused { job: &'static str },
+    /// A node's certificate or CA has expired, so new connections to the node fail.
+    CertificateExpired { node: NodeId },
+    /// A running node would not start again with its current files.
+    WouldNotStart {
+        node: NodeId,
+        /// `configuration` or `TLS files`.
+        files: &'static str,
+    },
     /// A shard of a node has stopped reporting.
     Blocked { node: NodeId },
     /// An extension is waiting to be restarted, or has stopped.
@@ -114,6 +122,12 @@ impl Cause {
                 )
             }
             Self::JobPaused { job } => format!("the background job {job} is paused on all nodes"),
+            Self::CertificateExpired { node } => {
+                format!("the certificate or the CA of {node} has expired")
+            }
+            Self::WouldNotStart { node, files } => {
+                format!("{node} would not start again: it can't load its {files}")
+            }
             Self::Blocked { node } => format!("a shard of {node} is blocked"),
             Self::ExtensionFailed {
                 node,
@@ -161,6 +175,12 @@ impl Cause {
             }
             Self::JobPaused { .. } => {
                 "Run `cartwheel jobs resume KIND` once the pause has served its purpose."
+            }
+            Self::CertificateExpired { .. } => {
+                "Renew the certificate with `cartwheel cert node`, or replace the CA."
+            }
+            Self::WouldNotStart { .. } => {
+                "Correct the files: `cartwheel check-config` on that node names the fault."
             }
             Self::Blocked { .. } => "Check the node's disk and log, and restart the node.",
             Self::ExtensionFailed { .. } => {

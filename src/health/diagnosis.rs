@@ -54,7 +54,7 @@ fn of_absent(seen: &Observations<'_>, member: &ClusterMember) -> Option<Cause> {
 }
 
 fn of_running(seen: &Observations<'_>, status: &StatusDescription) -> Vec<Cause> {
-    let (node, mut causes) = (status.node, Vec::new());
+    let (node, mut causes) = (status.node, of_files(status));
     let from = unreachable_from(seen, status);
     if !from.is_empty() {
         causes.push(Cause::Unreachable { node, from });
@@ -98,4 +98,33 @@ fn of_running(seen: &Observations<'_>, status: &StatusDescription) -> Vec<Cause>
         });
     }
     causes
+}
+
+/// What is wrong with the certificates and the configuration of a running node.
+pub(super) fn of_files(status: &StatusDescription) -> Vec<Cause> {
+    let (node, tls) = (status.node, status.tls);
+    let causes = [
+        (
+            tls.is_some_and(|tls| tls.has_expired),
+            Cause::CertificateExpired { node },
+        ),
+        (
+            tls.is_some_and(|tls| tls.has_bad_files),
+            Cause::WouldNotStart {
+                node,
+                files: "TLS files",
+            },
+        ),
+        (
+            status.has_bad_configuration,
+            Cause::WouldNotStart {
+                node,
+                files: "configuration",
+            },
+        ),
+    ];
+    causes
+        .into_iter()
+        .filter_map(|(applies, cause)| applies.then_some(cause))
+        .collect()
 }

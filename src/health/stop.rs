@@ -5,6 +5,8 @@
 use serde::Serialize;
 
 use super::Observations;
+use super::cause::Cause;
+use super::diagnosis::of_files;
 use crate::bucket::Bucket;
 use crate::failure::PeerState;
 use crate::layout::Phase;
@@ -55,6 +57,18 @@ impl StopVerdict {
         let sharing = rebuilding
             .filter(|status| owned_by(seen, node).any(|owners| owners.contains(&status.node)));
         reasons.extend(sharing.map(|status| format!("{} rebuilds from {node}", status.node)));
+        // A restarted node can't connect to a peer whose certificate has expired.
+        for status in seen.statuses {
+            let matters = |cause: &Cause| {
+                status.node == node || matches!(cause, Cause::CertificateExpired { .. })
+            };
+            reasons.extend(
+                of_files(status)
+                    .into_iter()
+                    .filter(matters)
+                    .map(|cause| cause.message()),
+            );
+        }
         let view = seen.cluster.view;
         if view.phase != Phase::Stable {
             reasons.push(format!(

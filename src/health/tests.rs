@@ -143,6 +143,9 @@ fn status(node: u64) -> StatusDescription {
         shards: Vec::new(),
         peers: Vec::new(),
         extensions: Vec::new(),
+        is_serving: true,
+        has_bad_configuration: false,
+        tls: None,
     }
 }
 
@@ -334,4 +337,18 @@ fn a_stop_waits_for_a_rebuild_and_for_a_layout_change() {
     assert!(world.stop(2).is_safe);
     world.cluster.view.phase = Phase::Copying;
     assert!(!world.stop(2).is_safe);
+}
+
+#[test]
+fn an_expired_certificate_degrades_and_allows_no_stop_of_any_node() {
+    let mut world = World::of(3);
+    world.statuses[1].tls = Some(crate::message::client::TlsStatus {
+        has_expired: true,
+        has_bad_files: false,
+    });
+    assert_eq!(
+        world.health().causes,
+        [Cause::CertificateExpired { node: NodeId(2) }]
+    );
+    assert!(!world.stop(1).is_safe && !world.stop(2).is_safe);
 }

@@ -25,4 +25,6 @@ pub struct Metadata {
     pub was_restored: bool,
     /// The request ids of the last commands that were applied, oldest first.
     pub commands: Vec<u64>,
+    /// When the last complete backup has ended, in milliseconds since 1970; zero before the first.
+    pub last_backup_ms: u64,
 }

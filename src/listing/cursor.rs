@@ -5,7 +5,7 @@
 //! ```
 //!
 //! All numbers are big-endian. A listing from a wrong position would silently omit keys, so a cursor names its bucket
-//! and has a checksum.
+//! and has a checksum. A client gets the cursor sealed (`ContextSecret::seal_cursor`).
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use xxhash_rust::xxh3::xxh3_64;
@@ -107,9 +107,23 @@ impl Cursor {
         let mut bytes = BytesMut::with_capacity(PREFIX_LEN + self.after.len() + SUM_LEN);
         bytes.put_u32(self.bucket.0);
         bytes.put_u16(self.partition);
-        bytes.put_slice(&self.after);
+        bytes.put_slice(&self.position());
         bytes.put_u64(xxh3_64(&bytes));
         bytes.freeze()
+    }
+
+    /// In place of another bucket's key, whose length a sealed cursor would show, the position behind all keys with
+    /// that hash in that bucket.
+    fn position(&self) -> Bytes {
+        match StoredKey::parse(self.after.clone()) {
+            Ok(key) if key.bucket() != self.bucket && !key.key().is_empty() => {
+                let next = BucketId(key.bucket().0.saturating_add(1));
+                StoredKey::new(key.slice(), key.hash(), next, &[])
+                    .as_bytes()
+                    .clone()
+            }
+            _ => self.after.clone(),
+        }
     }
 
     /// Moves past a key, or to the next partition. Returns false after the last possible partition.
@@ -144,7 +158,7 @@ mod tests {
     fn key(partition: u16, n: u8) -> Bytes {
         let partition = PartitionId(partition);
         let slice = SliceId { partition, n };
-        let stored = StoredKey::new(slice, KeyHash(7), BucketId(9), b"key");
+        let stored = StoredKey::new(slice, KeyHash(7), BUCKET, b"key");
         stored.as_bytes().clone()
     }
 
@@ -171,6 +185,23 @@ mod tests {
         assert!(key(1, 3) < behind && key(2, 3) <= behind && behind < key(3, 3));
         let before = position_of(&cursor(2, Bytes::new()).encode()).unwrap();
         assert!(key(1, 3) < before && before < key(2, 3));
+    }
+
+    #[test]
+    fn a_cursor_behind_a_key_of_another_bucket_does_not_hold_that_key() {
+        let slice = SliceId {
+            partition: PartitionId(2),
+            n: 3,
+        };
+        let [short, long, next] =
+            [(7, &b"a"[..]), (7, b"a longer key"), (8, b"a")].map(|(hash, key)| {
+                StoredKey::new(slice, KeyHash(hash), BucketId(9), key)
+                    .as_bytes()
+                    .clone()
+            });
+        let encoded = cursor(2, long.clone()).encode();
+        assert_eq!(encoded, cursor(2, short).encode());
+        assert!((long..next).contains(&parse(&encoded).unwrap().after));
     }
 
     #[test]

@@ -6,6 +6,7 @@
 //!
 //! The signature is keyed with the cluster's secret and covers bucket id, key and entries.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::hash::Hasher;
 
@@ -137,6 +138,28 @@ impl Context {
     /// An upper bound on the context's encoded length.
     fn encoded_len_max(&self) -> usize {
         BODY_AT + self.history.len() * DOT_LEN_MAX + REST_LEN + self.dedup_ids.encoded_len()
+    }
+
+    /// This context without its dedup ids, which differ between the reads of an unchanged key.
+    #[must_use]
+    pub fn without_dedup_ids(self) -> Self {
+        Self {
+            dedup_ids: DedupIds::default(),
+            ..self
+        }
+    }
+
+    /// This context of an acknowledged write, without the dots and dedup ids of the values that the write and its
+    /// predecessors have replaced. The result still replaces the write.
+    #[must_use]
+    pub fn without_replaced(self) -> Self {
+        let newest: BTreeMap<_, _> = self.history.dots().map(|dot| (dot.origin, dot)).collect();
+        let mut history = History::new();
+        self.history
+            .covered()
+            .for_each(|(origin, counter)| history.cover(origin, counter));
+        newest.into_values().for_each(|dot| history.insert(dot));
+        Self { history, ..self }.without_dedup_ids()
     }
 
     /// Whether the context covers no dot.

@@ -29,6 +29,7 @@ mod planted;
 mod record;
 mod record_error;
 mod retried;
+mod sealed_cursor;
 mod secret_digest;
 mod successor;
 mod unseen;

@@ -6,11 +6,15 @@ use std::collections::BTreeSet;
 use crate::workspace;
 
 /// Each with the sentence why it may be there.
-const ALLOWED: [(&str, &str); 14] = [
+const ALLOWED: [(&str, &str); 15] = [
     ("cartwheel-wire", "the types that clients share"),
     (
         "bytes",
         "values travel from frame to store as slices of one buffer",
+    ),
+    (
+        "chacha20poly1305",
+        "the cipher that seals cursors; key and nonce are arguments",
     ),
     ("crc32c", "the checksum of a stored record, a pure function"),
     (

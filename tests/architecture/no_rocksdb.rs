@@ -6,10 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::workspace;
 
 /// The packages of `make test-fast`.
-const WITHOUT_ROCKSDB: [&str; 10] = [
+const WITHOUT_ROCKSDB: [&str; 11] = [
     "cartwheel",
     "cartwheel-wire",
     "cartwheel-actors",
+    "cartwheel-backup",
     "cartwheel-client",
     "cartwheel-memory-store",
     "cartwheel-simulation",
