@@ -20,6 +20,7 @@ impl MetadataAdmin {
         wait: Duration,
     ) -> Result<ClusterDescription, RequestError> {
         let layouts = &self.layouts;
+        layouts.authorize_afresh().await?;
         layouts.exchange_members().await?;
         let ring = layouts.ring.current();
         // A late attempt must not cancel the next change.

@@ -56,6 +56,7 @@ impl LayoutAdmin {
         if !force && lost.is_empty() {
             self.check_ready(&mut ring.describe_plan(&next)).await?;
         }
+        self.authorize(&ring)?;
         let moved = ring.describe_plan(&next).moved;
         let by = (self.node, self.clock.wall());
         let next = next.committed(&ring.layout().state().epoch, moved, by);

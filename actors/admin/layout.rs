@@ -4,6 +4,8 @@ use std::future::ready;
 use std::sync::{Arc, Weak};
 
 use actix::Addr;
+use cartwheel::auth::Authority;
+use cartwheel::auth::Principal;
 use cartwheel::cluster::Reports;
 use cartwheel::layout::Epoch;
 use cartwheel::membership::{
@@ -24,7 +26,9 @@ use tokio::sync::Mutex;
 
 use super::flatten;
 use super::partition_size::partition_bytes;
+use crate::bridge::Envelope;
 use crate::bridge::{Peers, Router};
+use crate::cluster::AskForBuckets;
 use crate::cluster::{ClusterClock, Follow, Members, RingActor, VOTE_TIMEOUT};
 use crate::runtime::{Clock, EntropySource, Snapshot, StoreReader};
 use crate::shard::ShardDispatcher;
@@ -51,6 +55,8 @@ pub struct LayoutAdmin {
     pub cluster_clock: ClusterClock,
     /// Serializes commands from check to member list update: two removals, each safe alone, may lose all replicas.
     pub deciding: Arc<Mutex<()>>,
+    /// The client whose command this clone runs.
+    pub authority: Option<Authority>,
 }
 
 impl LayoutAdmin {
@@ -58,17 +64,25 @@ impl LayoutAdmin {
         let admin = self.clone();
         router.route(move |_: Cluster| ready(Ok(admin.describe())));
         let admin = self.clone();
-        router.route_within(move |change, wait| admin.clone().change_or_remove(change, wait));
+        router.route_command(move |change, envelope| {
+            admin
+                .on_behalf_of(&envelope)
+                .change_or_remove(change, envelope.wait)
+        });
         let admin = self.clone();
         router.route(move |LayoutPlan { force }| admin.clone().describe_plan(force));
 
         let admin = self.clone();
         router.route(move |_: ReadinessQuery| ready(Ok(admin.readiness())));
         let admin = self.clone();
-        router.route(move |commit: LayoutCommit| admin.clone().commit(commit));
+        router.route_command(move |commit: LayoutCommit, envelope| {
+            admin.on_behalf_of(&envelope).commit(commit)
+        });
         let admin = self.clone();
-        router.route_within(move |LayoutStage { change }, wait| {
-            admin.clone().stage_or_remove(change, wait)
+        router.route_command(move |LayoutStage { change }, envelope| {
+            admin
+                .on_behalf_of(&envelope)
+                .stage_or_remove(change, envelope.wait)
         });
         let admin = self.clone();
         router.route_within(move |command: LayoutRemove, wait| admin.clone().remove(command, wait));
@@ -88,6 +102,38 @@ impl LayoutAdmin {
             let state = self.ring.read().layout().state().clone();
             async move { Ok(state) }
         });
+    }
+
+    pub(super) fn on_behalf_of(&self, envelope: &Envelope) -> Self {
+        Self {
+            authority: envelope.authority.clone(),
+            ..self.clone()
+        }
+    }
+
+    /// Authorizes the command against the metadata that it is committed on. This node may have had older users when the
+    /// command arrived.
+    pub(super) fn authorize(&self, ring: &Ring) -> Result<(), RequestError> {
+        self.authority.iter().try_for_each(
+            |Authority {
+                 principal,
+                 kind,
+                 bucket,
+             }| { ring.users().authorize(principal, *kind, bucket.as_deref()) },
+        )
+    }
+
+    /// Authorizes a command that takes effect by gossip against the newest users that the members have.
+    pub(super) async fn authorize_afresh(&self) -> Result<(), RequestError> {
+        if self
+            .authority
+            .as_ref()
+            .is_some_and(|own| own.principal != Principal::Anonymous)
+        {
+            // The recovery from the loss of a majority needs these commands too.
+            let _ = self.shards.unknown.buckets.ask.send(AskForBuckets).await;
+        }
+        self.authorize(&self.ring.current())
     }
 
     /// Plans the next epoch from the changes that are staged at all reachable nodes.

@@ -13,6 +13,7 @@ use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
 use cartwheel::store::{Range, RangeRead, SliceId};
 use cartwheel::time::WallTime;
+use cartwheel::version::ContextSecret;
 use futures::stream::{FuturesUnordered, StreamExt};
 
 use crate::bridge::{CallError, Peers, Router};
@@ -28,6 +29,8 @@ pub struct ListAdmin {
     pub buckets: KnownBuckets,
     pub clock: Arc<dyn Clock>,
     pub cluster_clock: ClusterClock,
+    /// Seals the cursors.
+    pub secret: ContextSecret,
     pub shards: Arc<ShardDispatcher>,
     /// The nodes that hold the keys.
     pub peers: Peers,
@@ -61,7 +64,7 @@ impl ListAdmin {
     async fn page(&self, list: List, wait: Duration) -> Result<Listed, RequestError> {
         let ring = self.buckets.ring_of(&list.bucket).await?;
         let (peers, clock) = (self.peers.clone(), Arc::clone(&self.clock));
-        list_page(ring, peers, clock, list, wait).await
+        list_page(ring, peers, clock, self.secret.clone(), list, wait).await
     }
 
     async fn keys_here(self, list: ReplicaList) -> Result<ReplicaListed, RequestError> {
@@ -139,14 +142,21 @@ pub async fn list_page(
     ring: Arc<Ring>,
     peers: Peers,
     clock: Arc<dyn Clock>,
-    list: List,
+    secret: ContextSecret,
+    mut list: List,
     wait: Duration,
 ) -> Result<Listed, RequestError> {
+    list.cursor = secret.open_cursor(&list.cursor)?;
     let mut listing = Listing::begin(ring, &list, clock.now(), wait)?;
     let mut in_flight = FuturesUnordered::new();
     loop {
         match listing.step(clock.now()) {
-            ListingStep::Done(listed) => return Ok(listed),
+            ListingStep::Done(listed) => {
+                return Ok(Listed {
+                    next: secret.seal_cursor(&listed.next),
+                    ..listed
+                });
+            }
             ListingStep::Failed(error) => return Err(error),
             ListingStep::Ask(owner, list) => in_flight.push(ask(&peers, owner, list, wait)),
             ListingStep::Wait(until) => {

@@ -19,6 +19,7 @@ use cartwheel::time::Moment;
 use futures::future::{join, join_all};
 
 use super::LayoutAdmin;
+use crate::bridge::Envelope;
 use crate::bridge::{CallError, Router};
 use crate::cluster::{LayoutSource, VOTE_TIMEOUT};
 
@@ -50,27 +51,34 @@ impl MetadataAdmin {
             async move { Ok(buckets) }
         });
         let own = self.clone();
-        router.route_command(move |LayoutCancel { request }, wait, is_repeated| {
-            own.clone()
-                .cancel(own.command_id(request, is_repeated), wait)
+        router.route_command(move |LayoutCancel { request }, envelope| {
+            own.on_behalf_of(&envelope)
+                .cancel(own.command_id(request, envelope.is_repeated), envelope.wait)
         });
         let own = self.clone();
-        router.route_command(move |change: JobsChange, wait, is_repeated| {
-            own.clone()
-                .change_jobs(change, own.command_id(change.request, is_repeated), wait)
+        router.route_command(move |change: JobsChange, envelope| {
+            let command = own.command_id(change.request, envelope.is_repeated);
+            own.on_behalf_of(&envelope)
+                .change_jobs(change, command, envelope.wait)
         });
         let own = self.clone();
-        router.route_command(move |change: BucketChange, wait, is_repeated| {
-            let command = own.command_id(change.request, is_repeated);
-            own.clone().change_bucket(change, command, wait)
+        router.route_command(move |change: BucketChange, envelope| {
+            let command = own.command_id(change.request, envelope.is_repeated);
+            own.on_behalf_of(&envelope)
+                .change_bucket(change, command, envelope.wait)
         });
-        router.route_command(move |BucketCreate { bucket, request }, wait, is_repeated| {
-            self.clone().create(
-                bucket.resolved(),
-                self.command_id(request, is_repeated),
-                wait,
-            )
+        router.route_command(move |BucketCreate { bucket, request }, envelope| {
+            let command = self.command_id(request, envelope.is_repeated);
+            self.on_behalf_of(&envelope)
+                .create(bucket.resolved(), command, envelope.wait)
         });
+    }
+
+    pub(super) fn on_behalf_of(&self, envelope: &Envelope) -> Self {
+        Self {
+            layouts: self.layouts.on_behalf_of(envelope),
+            source: self.source.clone(),
+        }
     }
 
     /// A command without an id gets one too, by which this node finds out that a rival has completed its proposal.
@@ -184,6 +192,7 @@ impl MetadataAdmin {
             let Some(next) = next(&ring)? else {
                 return Ok(ring);
             };
+            self.layouts.authorize(&ring)?;
             match self.layouts.agree(&ring, &next, deadlines.vote).await {
                 Ok(_) => {}
                 // A member may refuse this attempt because an earlier attempt was chosen.

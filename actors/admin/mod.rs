@@ -15,6 +15,7 @@ mod removal;
 mod ring;
 mod scan;
 mod status;
+mod survey;
 mod users;
 
 pub use backup::BackupAdmin;
@@ -24,6 +25,7 @@ pub use list::{ListAdmin, list_page};
 pub use metadata::MetadataAdmin;
 pub use ring::routes as ring_routes;
 pub use status::{HostFacts, StatusAdmin};
+pub use survey::routes as survey_routes;
 pub use users::UserAdmin;
 
 use actix::MailboxError;

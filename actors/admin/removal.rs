@@ -22,6 +22,7 @@ type Reply = Result<ClusterDescription, RequestError>;
 
 impl LayoutAdmin {
     pub(super) async fn change_or_remove(self, change: MemberChange, wait: Duration) -> Reply {
+        self.authorize_afresh().await?;
         if change.state == MemberState::Removed {
             return self.forward(change.node, Removal::Plain, wait).await;
         }
@@ -29,6 +30,7 @@ impl LayoutAdmin {
     }
 
     pub(super) async fn stage_or_remove(self, change: StagedChange, wait: Duration) -> Reply {
+        self.authorize_afresh().await?;
         let (node, removal) = match change {
             StagedChange::RemoveWithData { node } => (node, Removal::WithData),
             StagedChange::Replace { old, new, is_lost } if is_lost => {

@@ -20,6 +20,10 @@ impl ListAdmin {
             let own = own.clone();
             async move {
                 let scanned = own.scan_page(scan, wait).await;
+                let scanned = scanned.map(|page| Scanned {
+                    next: own.secret.seal_cursor(&page.next),
+                    ..page
+                });
                 own.outcomes.lock().count(&scanned);
                 scanned
             }
@@ -28,7 +32,8 @@ impl ListAdmin {
         router.route(move |scan: ReplicaScan| own.clone().scan_here(scan));
     }
 
-    async fn scan_page(&self, scan: Scan, wait: Duration) -> Result<Scanned, RequestError> {
+    async fn scan_page(&self, mut scan: Scan, wait: Duration) -> Result<Scanned, RequestError> {
+        scan.cursor = self.secret.open_cursor(&scan.cursor)?;
         let mut page = ScanPage::begin(self.buckets.ring_of(&scan.bucket).await?, scan)?;
         // End before the client's timeout, so that the page can name its incomplete partitions.
         let ask = |node| {

@@ -15,6 +15,7 @@ use cartwheel::time::Moment;
 use crate::bridge::{Links, PeerIdentity, Router, ShardLinks};
 use crate::cluster::{ClusterClock, Members};
 use crate::extension::Inspection;
+use crate::runtime::tls::Tls;
 use crate::runtime::{SharedStats, Snapshot, StoreRebuild};
 use crate::shard::{PeerStates, ShardDispatcher, ShardStats};
 use crate::supervision::Supervision;
@@ -31,6 +32,11 @@ pub trait HostFacts: Send + Sync {
 
     /// The file system of the data directory.
     fn file_system(&self) -> String;
+
+    /// Whether the configuration has changed since the start, so that it no longer loads.
+    fn has_bad_configuration(&self) -> bool {
+        false
+    }
 }
 
 /// Reports the status, hints and counters of the node. The reports come from the stats that the actors have published;
@@ -60,6 +66,9 @@ pub struct StatusAdmin {
     /// The rebuild of the store.
     pub rebuild: Arc<StoreRebuild>,
     pub extensions: Vec<Inspection>,
+    /// False while the node starts or drains.
+    pub is_serving: Box<dyn Fn() -> bool + Send + Sync>,
+    pub tls: Option<Arc<Tls>>,
 }
 
 impl StatusAdmin {
@@ -95,6 +104,12 @@ impl StatusAdmin {
             shards: described.collect(),
             peers: self.peers(&shards),
             extensions: self.extensions().await,
+            is_serving: (self.is_serving)(),
+            has_bad_configuration: self.host.has_bad_configuration(),
+            tls: self
+                .tls
+                .as_ref()
+                .map(|tls| tls.status(self.shards.clock.wall())),
         }
     }
 

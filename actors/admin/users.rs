@@ -23,9 +23,16 @@ impl UserAdmin {
     pub fn routes(self, router: &mut Router) {
         let own = self.clone();
         router.route(move |_: UserList| ready(Ok(own.list())));
-        router.route_command(move |change: UserChange, wait, is_repeated| {
-            let command = self.metadata.command_id(change.request, is_repeated);
-            self.clone().change(change, command, wait)
+        router.route_command(move |change: UserChange, envelope| {
+            let command = self
+                .metadata
+                .command_id(change.request, envelope.is_repeated);
+            let metadata = self.metadata.on_behalf_of(&envelope);
+            Self {
+                metadata,
+                ..self.clone()
+            }
+            .change(change, command, envelope.wait)
         });
     }
 
@@ -54,6 +61,7 @@ impl UserAdmin {
         let password = if ring.has_applied(command.request) {
             None
         } else {
+            layouts.authorize(&ring)?;
             ring.users().check(&change)?.cloned()
         };
         let mut hash = None;

@@ -70,6 +70,7 @@ pub struct Link {
     pub(super) outstanding: AtomicU32,
     next_call: AtomicU64,
     has_ended: AtomicBool,
+    pub(super) is_shut_out: AtomicBool,
     /// Wakes the actor from its reconnect backoff.
     pub(super) changed: Notify,
 }
@@ -100,6 +101,7 @@ impl Link {
             outstanding: AtomicU32::new(0),
             next_call: AtomicU64::new(1),
             has_ended: AtomicBool::new(false),
+            is_shut_out: AtomicBool::new(false),
             changed: Notify::new(),
         })
     }
@@ -143,6 +145,11 @@ impl Link {
     /// Whether the link is closed permanently.
     pub fn has_ended(&self) -> bool {
         self.has_ended.load(Ordering::Relaxed)
+    }
+
+    /// Whether the peer refuses this node as one that has left the cluster.
+    pub fn is_shut_out(&self) -> bool {
+        self.is_shut_out.load(Ordering::Relaxed)
     }
 
     fn disconnect(&self) {

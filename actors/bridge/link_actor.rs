@@ -44,6 +44,8 @@ pub struct LinkParts {
     pub peer_connections: Arc<PeerConnections>,
     /// Called when a peer reports that this node was force-removed.
     pub force_removed: OnForceRemoved,
+    /// Whether a peer has left the cluster, so that its certificate is no longer trusted.
+    pub is_revoked: Arc<dyn Fn(NodeId) -> bool + Send + Sync>,
     /// Called when another live process has the id of this node.
     pub fatal: Arc<dyn Fn(&str) + Send + Sync>,
 }
@@ -98,6 +100,10 @@ enum LinkError {
     Handshake,
     #[error("could not write: {0}")]
     Write(std::io::Error),
+    #[error("the peer has drained, and is stopping")]
+    Drained,
+    #[error("the peer has left the cluster")]
+    Left,
     #[error("closed by this node")]
     Closed,
     #[error("{found} replied at the address of {wanted}")]
@@ -119,6 +125,11 @@ impl LinkTask {
         while !self.link.has_ended() {
             let address = self.link.address();
             let connected = self.connect(&address).await;
+            let is_shut_out = matches!(
+                connected,
+                Err(LinkError::Refused(RequestError::Decommissioned { .. }))
+            );
+            self.link.is_shut_out.store(is_shut_out, Ordering::Relaxed);
             let has_another = connected.is_err() && self.link.addresses().failed(&address);
             let error = match connected {
                 Ok((stream, welcome)) => {
@@ -140,7 +151,10 @@ impl LinkTask {
             }
             // Log a refusal even if the outage was logged: a peer that comes back up may refuse this node.
             let refused = matches!(error, LinkError::Refused(_));
-            if !logged || (refused && !logged_refusal) {
+            if matches!(error, LinkError::Drained) {
+                tracing::info!(peer = %self.link.peer, lane = self.link.lane, %error, %address, "link down");
+                logged = true;
+            } else if !logged || (refused && !logged_refusal) {
                 tracing::warn!(peer = %self.link.peer, lane = self.link.lane, %error, %address, "link down");
                 (logged, logged_refusal) = (true, refused);
             }
@@ -158,6 +172,9 @@ impl LinkTask {
     }
 
     async fn connect(&self, address: &str) -> Result<(Box<dyn Stream>, Welcome), LinkError> {
+        if (self.parts.is_revoked)(self.link.peer) {
+            return Err(LinkError::Left);
+        }
         let wait = self.link.options.connect_timeout;
         let handshake = tokio::time::timeout(wait, self.shake_hands(address));
         handshake
@@ -249,7 +266,11 @@ impl LinkTask {
         outbox.close();
         let connected = self.link.connected().take();
         drop(connected);
-        self.send_event(PeerEvent::Down(self.link.peer));
+        self.send_event(if matches!(error, LinkError::Drained) {
+            PeerEvent::Drained(peer)
+        } else {
+            PeerEvent::Down(peer)
+        });
         error
     }
 
@@ -273,6 +294,15 @@ impl LinkTask {
                 Look::Down => return LinkError::Silent(timeout),
             }
             for frame in frames.drain(..) {
+                if frame.call == 0
+                    && frame.flags.is_error()
+                    && matches!(
+                        decode(frame.kind, &frame.body),
+                        Ok(RequestError::NotServing { .. })
+                    )
+                {
+                    return LinkError::Drained;
+                }
                 if let Err(error) = self.dispatch(frame) {
                     return error.into();
                 }

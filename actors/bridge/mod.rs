@@ -28,5 +28,5 @@ pub use links::{Links, ShardLinks};
 pub use peer_connections::PeerConnections;
 pub use peer_event::{PeerEvent, PeerUp};
 pub use peers::Peers;
-pub use router::{Call, MissingHandler, Router};
+pub use router::{Call, Envelope, MissingHandler, Router};
 pub use seed::Seed;

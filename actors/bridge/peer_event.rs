@@ -11,6 +11,8 @@ pub enum PeerEvent {
     Up(NodeId),
     /// The link is down, and its requests in flight get no reply.
     Down(NodeId),
+    /// Like `Down`, but the peer has started no forwarded request that it has not answered.
+    Drained(NodeId),
     /// The results of writes.
     Stored(NodeId, ReplicaStored),
     /// The results of reads.
@@ -28,7 +30,7 @@ impl PeerEvent {
     /// The number of requests in flight that the event completes.
     pub fn items(&self) -> usize {
         match self {
-            Self::Up(_) | Self::Down(_) => 0,
+            Self::Up(_) | Self::Down(_) | Self::Drained(_) => 0,
             Self::Stored(_, stored) => stored.stored.len() + stored.failed.len(),
             Self::Got(_, got) => got.items.len(),
             Self::Forwarded(_, forwarded) => forwarded.items.len(),
@@ -41,6 +43,7 @@ impl PeerEvent {
         match self {
             Self::Up(peer) => Self::Up(*peer),
             Self::Down(peer) => Self::Down(*peer),
+            Self::Drained(peer) => Self::Drained(*peer),
             Self::Stored(peer, stored) => {
                 let mut stored = stored.clone();
                 stored.stored.retain(mine);

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use actix::{Actor, Addr, Context, Handler};
 use bytes::Bytes;
+use cartwheel::auth::Authority;
 use cartwheel::message::client::RequestError;
 use cartwheel::message::{Kind, Message, decode, encode, encode_as};
 use cartwheel::node::NodeId;
@@ -17,14 +18,27 @@ use super::call_error::CallError;
 type Reply<T> = LocalBoxFuture<'static, Result<T, RequestError>>;
 
 /// Metadata of a request.
-#[derive(Clone, Copy, Debug)]
-struct Envelope {
+#[derive(Clone, Debug)]
+pub struct Envelope {
     /// The encoded length of the request; `None` for a local call.
-    len: Option<usize>,
+    pub len: Option<usize>,
     /// The time that the sender waits for the reply.
-    wait: Duration,
+    pub wait: Duration,
     /// Whether the sender may have sent the request before.
-    is_repeated: bool,
+    pub is_repeated: bool,
+    /// `None` for the request of a node.
+    pub authority: Option<Authority>,
+}
+
+impl Envelope {
+    pub fn within(wait: Duration) -> Self {
+        Self {
+            len: None,
+            wait,
+            is_repeated: false,
+            authority: None,
+        }
+    }
 }
 
 /// A request, wrapped as a message for the handling actor.
@@ -73,18 +87,16 @@ impl Router {
         self.insert(move |message, envelope| Box::pin(handler(message, envelope.wait)));
     }
 
-    /// Like `route_within`, for a handler that also learns whether the request is a repeat.
+    /// Like `route_within`, for a handler that also learns who has sent the request, and whether it is a repeat.
     pub fn route_command<M, F>(
         &mut self,
-        handler: impl Fn(M, Duration, bool) -> F + Send + Sync + 'static,
+        handler: impl Fn(M, Envelope) -> F + Send + Sync + 'static,
     ) where
         M: Message + 'static,
         M::Reply: 'static,
         F: Future<Output = Result<M::Reply, RequestError>> + 'static,
     {
-        self.insert(move |message, envelope| {
-            Box::pin(handler(message, envelope.wait, envelope.is_repeated))
-        });
+        self.insert(move |message, envelope| Box::pin(handler(message, envelope)));
     }
 
     /// Like `route`, for a handler that also gets the encoded length of the message.
@@ -138,16 +150,10 @@ impl Router {
         reply.downcast().map(|reply| *reply).map_err(|_| unknown)
     }
 
-    /// Handles an encoded message, within `wait`.
-    pub fn encoded(
-        &self,
-        kind: Kind,
-        body: Bytes,
-        wait: Duration,
-        is_repeated: bool,
-    ) -> Reply<Bytes> {
+    /// Handles an encoded message.
+    pub fn encoded(&self, kind: Kind, body: Bytes, envelope: Envelope) -> Reply<Bytes> {
         match self.handlers.get(&kind) {
-            Some(handler) => handler.encoded(kind, body, wait, is_repeated),
+            Some(handler) => handler.encoded(kind, body, envelope),
             None => {
                 let Kind(kind) = kind;
                 Box::pin(async move { Err(RequestError::UnknownKind { kind }) })
@@ -158,7 +164,7 @@ impl Router {
 
 trait ErasedHandler: Send + Sync {
     fn typed(&self, message: Box<dyn Any>, wait: Duration) -> Reply<Box<dyn Any>>;
-    fn encoded(&self, kind: Kind, body: Bytes, wait: Duration, is_repeated: bool) -> Reply<Bytes>;
+    fn encoded(&self, kind: Kind, body: Bytes, envelope: Envelope) -> Reply<Bytes>;
 }
 
 struct TypedHandler<M: Message> {
@@ -175,29 +181,15 @@ where
             let kind = M::KIND.0;
             return Box::pin(async move { Err(RequestError::UnknownKind { kind }) });
         };
-        let reply = (self.handle)(
-            *message,
-            Envelope {
-                len: None,
-                wait,
-                is_repeated: false,
-            },
-        );
+        let reply = (self.handle)(*message, Envelope::within(wait));
         Box::pin(async move { Ok(Box::new(reply.await?) as Box<dyn Any>) })
     }
 
-    fn encoded(&self, kind: Kind, body: Bytes, wait: Duration, is_repeated: bool) -> Reply<Bytes> {
+    fn encoded(&self, kind: Kind, body: Bytes, envelope: Envelope) -> Reply<Bytes> {
         match decode::<M>(kind, &body) {
             Ok(message) => {
                 let len = Some(body.len());
-                let reply = (self.handle)(
-                    message,
-                    Envelope {
-                        len,
-                        wait,
-                        is_repeated,
-                    },
-                );
+                let reply = (self.handle)(message, Envelope { len, ..envelope });
                 Box::pin(async move { Ok(encode_as(kind, &reply.await?)) })
             }
             Err(error) => {

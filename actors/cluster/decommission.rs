@@ -37,7 +37,13 @@ impl Decommission {
 
     async fn may_end(&self) -> bool {
         let (ring, gossip) = (self.ring.current(), self.members.current());
-        if !ring.is_drained(self.node, gossip.list()) {
+        let links = ring
+            .layout()
+            .members()
+            .iter()
+            .filter_map(|member| self.peers.link(member.node));
+        let refusing = links.filter(|link| link.is_shut_out()).count();
+        if refusing == 0 && !ring.is_drained(self.node, gossip.list()) {
             return false;
         }
         let members = ring.layout().members().iter();
@@ -53,6 +59,6 @@ impl Decommission {
         let digests: Vec<_> = replies.map(|reply| reply.digest).collect();
         self.ring
             .current()
-            .may_end(self.node, self.members.current().list(), &digests)
+            .may_end(self.node, self.members.current().list(), &digests, refusing)
     }
 }

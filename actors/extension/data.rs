@@ -131,7 +131,14 @@ impl Data {
             limit,
         };
         let (ring, clock) = (self.shards.ring.current(), Arc::clone(&self.shards.clock));
-        let page = list_page(ring, self.peers.clone(), clock, list, self.timeout);
+        let page = list_page(
+            ring,
+            self.peers.clone(),
+            clock,
+            self.secret.clone(),
+            list,
+            self.timeout,
+        );
         let page = tokio::time::timeout(self.timeout, page);
         let (sender, reply) = oneshot::channel();
         actix_rt::spawn(async move {

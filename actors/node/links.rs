@@ -74,7 +74,15 @@ impl NodeParts {
 
     fn link_parts(&self) -> LinkParts {
         let coordinators = self.services.shards.coordinators.iter().cloned();
+        let (ring, members, has_tls) = (
+            self.ring.clone(),
+            self.members.clone(),
+            self.services.auth.is_on,
+        );
         LinkParts {
+            is_revoked: Arc::new(move |peer| {
+                has_tls && ring.read().has_left(peer, members.current().list())
+            }),
             rebuild: Arc::clone(&self.services.rebuild),
             runtime: self.options.runtime.clone(),
             coordinators: coordinators.map(|actor| actor.recipient()).collect(),

@@ -27,6 +27,7 @@ use crate::cluster::{Decommission, Members, reason_of_loss};
 use crate::extension::{Extension, Registered};
 use crate::runtime::{Listener, Runtime};
 use crate::server::{Acceptor, Gateway, Services, VitalSources};
+use crate::server::{Drain, Stage};
 use crate::supervision::Supervision;
 
 pub use start_error::StartError;
@@ -64,6 +65,7 @@ pub struct Node {
     /// The requests of the node, for servers of other protocols.
     pub gateway: Gateway,
     decommission: Decommission,
+    drain: Arc<Drain>,
     runtime: Runtime,
 }
 
@@ -71,6 +73,22 @@ impl Node {
     /// Waits until the node is decommissioned: the node has drained all its records, and has told the members.
     pub async fn has_left(&self) {
         self.decommission.wait().await;
+    }
+
+    /// Makes probes and `health` report the node as stopping, while it still serves.
+    pub fn turn_unready(&self) {
+        self.drain.enter(Stage::Unready);
+    }
+
+    /// Answers the requests in flight, and sends clients and peers to other nodes. Takes twelve seconds at most.
+    pub async fn drain(&self) {
+        let sessions = self.drain.close().await;
+        if sessions > 0 {
+            tracing::warn!(
+                sessions,
+                "the node stops although connections have requests in flight"
+            );
+        }
     }
 
     /// Stops the threads of all shards and extensions, without waiting for them to exit. All connections close too.
@@ -100,6 +118,11 @@ pub async fn start(options: NodeOptions) -> Result<Node, StartError> {
         .start(&parts.environment(), |store| parts.handle(store))
         .await;
     let config = &parts.options.config;
+    if parts.services.auth.is_on {
+        // Learn which nodes have left before their certificates can open a link. A failed exchange is repeated later.
+        parts.buckets.fetch_all(BUCKETS_TIMEOUT).await;
+        let _ = tokio::time::timeout(BUCKETS_TIMEOUT, parts.members.exchange_all()).await;
+    }
     let bridge = parts.open(config.bridge_address()).await?;
     let bridge_address = bridge.address();
     parts.accept(bridge, ListenerKind::Bridge);
@@ -110,6 +133,7 @@ pub async fn start(options: NodeOptions) -> Result<Node, StartError> {
     parts.start_clock_watch().await;
     let client = parts.open(config.client_address()).await?;
     let client_address = client.address();
+    parts.services.drain.enter(Stage::Serving);
     parts.accept(client, ListenerKind::Client);
     let sources = VitalSources {
         store: Arc::downgrade(&parts.options.runtime.store),
@@ -118,6 +142,7 @@ pub async fn start(options: NodeOptions) -> Result<Node, StartError> {
     };
     Ok(Node {
         gateway: Gateway::new(Arc::clone(&parts.services), sources),
+        drain: Arc::clone(&parts.services.drain),
         client_address,
         bridge_address,
         supervision: parts.supervision,

@@ -27,6 +27,7 @@ use crate::cluster::{
 };
 use crate::extension::{Data, Environment, ExtensionStore, NodeHandle, Observers, Registered};
 use crate::runtime::{Mailbox, RangeReader, Snapshot, StoreReader, StoreRebuild, read_metadata};
+use crate::server::UserSource;
 use crate::server::{Authenticator, Services};
 use crate::shard::{CoordinatorActor, PeerStates, ReplicaActor, ShardDispatcher, UnknownBuckets};
 use crate::supervision::Supervision;
@@ -105,9 +106,10 @@ impl NodeParts {
         let rebuild = rebuild(&options, &identity, &ring)?;
         let clocks = Snapshot::new(None);
         let background = background(&options, mailboxes, &shards, &peers, &members, &rebuild);
-        let auth = Arc::new(authenticator(&options, &ring));
+        let auth = Arc::new(authenticator(&options, &shards, &rebuild));
         let routes = Routes {
             auth: Arc::clone(&auth),
+            drain: Arc::default(),
             cluster_clock: cluster_clock(&options, &clocks),
             options: &options,
             mailboxes,
@@ -127,6 +129,8 @@ impl NodeParts {
         let services = Services {
             tls: options.runtime.tls.clone(),
             auth,
+            secret: config.cluster.secret.clone(),
+            drain: routes.drain,
             identity,
             cluster_clock: routes.cluster_clock,
             rebuild,
@@ -224,13 +228,15 @@ fn rebuild(
 
 fn authenticator(
     NodeOptions { runtime, .. }: &NodeOptions,
-    ring: &Snapshot<Ring>,
+    shards: &ShardDispatcher,
+    rebuild: &Arc<StoreRebuild>,
 ) -> Authenticator {
-    Authenticator::new(
-        runtime.tls.is_some(),
-        ring.clone(),
-        Arc::clone(&runtime.entropy),
-    )
+    let users = UserSource::new(
+        shards.node,
+        shards.unknown.buckets.clone(),
+        Arc::clone(rebuild),
+    );
+    Authenticator::new(runtime.tls.is_some(), users, Arc::clone(&runtime.entropy))
 }
 
 fn layout_source(peers: &Peers, ring: &Snapshot<Ring>, mailboxes: &Mailboxes) -> LayoutSource {

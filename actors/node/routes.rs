@@ -9,6 +9,7 @@ use cartwheel::message::{Path, TABLE};
 
 use super::NodeOptions;
 use super::parts::Mailboxes;
+use crate::admin::survey_routes;
 use crate::admin::{
     BackupAdmin, LayoutAdmin, ListAdmin, MetadataAdmin, StatusAdmin, UserAdmin, founding_routes,
     ring_routes,
@@ -19,6 +20,7 @@ use crate::cluster::{ClockWatch, ClusterClock, GossipActor, LayoutSource, Member
 use crate::extension::Registered;
 use crate::runtime::SharedStats;
 use crate::server::Authenticator;
+use crate::server::Drain;
 use crate::shard::{PeerStates, ShardDispatcher};
 use crate::supervision::Supervision;
 
@@ -28,6 +30,7 @@ pub struct Routes<'a> {
     pub extensions: &'a Registered,
     pub identity: PeerIdentity,
     pub auth: Arc<Authenticator>,
+    pub drain: Arc<Drain>,
     pub supervision: Arc<Supervision>,
     pub shards: Arc<ShardDispatcher>,
     pub links: Links,
@@ -58,6 +61,7 @@ impl Routes<'_> {
         let buckets = &self.shards.unknown.buckets;
         ring_routes(&mut router, buckets, &self.members, &self.options.config);
         founding_routes(&mut router, &self.options.config);
+        survey_routes(&mut router, layouts.clone());
         layouts.routes(&mut router);
         let node = self.identity.node;
         RingActor::routes(node, &self.mailboxes.ring.address(), &mut router);
@@ -95,6 +99,7 @@ impl Routes<'_> {
     fn layouts(&self) -> LayoutAdmin {
         LayoutAdmin {
             deciding: Arc::default(),
+            authority: None,
             store: Arc::downgrade(&self.options.runtime.store),
             cluster_clock: self.cluster_clock.clone(),
             node: self.identity.node,
@@ -122,10 +127,12 @@ impl Routes<'_> {
             reader: self.background.reader.foreground(),
             layout_sync: self.mailboxes.layout_sync.address().recipient(),
             outcomes: Arc::clone(outcomes),
+            secret: self.options.config.cluster.secret.clone(),
         }
     }
 
     fn status(&self, lists: Arc<SharedStats<OutcomeCounters>>) -> StatusAdmin {
+        let drain = Arc::clone(&self.drain);
         StatusAdmin {
             identity: self.identity.clone(),
             host: Arc::clone(&self.options.host),
@@ -140,6 +147,8 @@ impl Routes<'_> {
             members: self.members.clone(),
             hints: self.background.published.hint_stats.clone(),
             lists,
+            is_serving: Box::new(move || drain.is_serving()),
+            tls: self.options.runtime.tls.clone(),
             rebuild: Arc::clone(&self.background.rebuild),
             scrubbed: self.background.published.scrubbed.clone(),
             extensions: self.extensions.inspections(&self.options.runtime.shards),

@@ -161,8 +161,8 @@ impl Acceptor {
             return;
         };
         let (services, listener_kind) = (Arc::clone(&self.services), self.listener_kind);
-        self.on_shard(turn, arriving, async move |stream, _| {
-            refuse(&services, listener_kind, stream).await;
+        self.on_shard(turn, arriving, async move |stream, address| {
+            refuse(&services, listener_kind, stream, address).await;
             drop((refusal, permit));
         });
     }

@@ -17,6 +17,7 @@ use tokio::io::{ReadHalf, WriteHalf};
 
 use super::batch_request::key_requests;
 use super::connection_state::ConnectionState;
+use super::drain::end_session;
 use super::refusals::{REPLACED_TIMEOUT, bad_frame, dismiss, last_frame};
 use super::services::Services;
 use crate::runtime::Stream;
@@ -61,6 +62,17 @@ struct Session {
 
 impl Session {
     async fn run(self, mut reader: Reader, write: WriteHalf<Box<dyn Stream>>) {
+        let drain = &self.services.drain;
+        let _open = drain.add(ListenerKind::Client, &self.state);
+        if drain.is_closing(ListenerKind::Client) {
+            return end_session(
+                self.node(),
+                &self.outbox,
+                &mut reader,
+                write_out(&self.outbox, write),
+            )
+            .await;
+        }
         let read = async {
             let mut frames = Vec::new();
             loop {
@@ -98,6 +110,9 @@ impl Session {
                     () = self.state.replaced() => {}
                     () = dismiss(&self.outbox, &last, &mut reader, write) => {}
                 }
+            }
+            None if drain.is_closing(ListenerKind::Client) => {
+                end_session(self.node(), &self.outbox, &mut reader, write).await
             }
             None => self.end_replaced(write).await,
         }
@@ -182,11 +197,8 @@ impl Session {
         frame: &Frame,
         requests: &mut RequestBatch<'_>,
     ) {
-        if let Err(error) = self.services.auth.authorize(
-            &self.caller,
-            key_request.kind_for_role(),
-            Some(key_request.bucket()),
-        ) {
+        let (kind, bucket) = key_request.needed_role();
+        if let Err(error) = self.services.auth.authorize(&self.caller, kind, bucket) {
             return reply_to.reply(Err(error));
         }
         requests.push(ClientRequest {

@@ -41,7 +41,7 @@ impl ConnectionState {
         self.active.store(now.as_micros(), Ordering::Relaxed);
     }
 
-    /// Evicts the connection to make room for a new connection.
+    /// Evicts the connection: to make room for a new connection, or because the node drains.
     pub fn replace(&self) {
         self.replaced.notify_one();
     }

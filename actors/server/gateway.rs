@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use cartwheel::auth::{Principal, audited};
 use cartwheel::bucket::Bucket;
 use cartwheel::coordination::{ClientRequest, KeyRequest};
@@ -14,6 +15,7 @@ use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
 use cartwheel::time::WallTime;
 use cartwheel::version::ConflictRule;
+use cartwheel::version::Context;
 use tokio::sync::{Semaphore, oneshot};
 
 use super::vitals::VitalSources;
@@ -170,11 +172,8 @@ impl Gateway {
         repeated: bool,
         timeout_ms: u32,
     ) -> Result<ClientReply, RequestError> {
-        self.authorize(
-            caller,
-            key_request.kind_for_role(),
-            Some(key_request.bucket()),
-        )?;
+        let (kind, bucket) = key_request.needed_role();
+        self.authorize(caller, kind, bucket)?;
         // This may be the first attempt, which must not be acknowledged if it has lost: the caller must see `Outranked`.
         let is_lww = |ring: &Ring| {
             ring.bucket(key_request.bucket())
@@ -200,6 +199,31 @@ impl Gateway {
     /// Reads the published stats of the node, without a message to any actor.
     pub fn vitals(&self) -> Vitals {
         Vitals::of(&self.services, &self.sources)
+    }
+
+    /// False once the node drains.
+    pub fn is_serving(&self) -> bool {
+        self.services.drain.is_serving()
+    }
+
+    /// Logs a failed TLS handshake; as a failed login if the client's certificate was refused.
+    pub fn audit_handshake(&self, address: IpAddr, error: &std::io::Error) {
+        self.services.auth.audit_handshake(address, error);
+    }
+
+    /// A context of a reply without some of its parts, sealed again; `None` if the bucket has changed since.
+    pub fn shortened(
+        &self,
+        bucket: &str,
+        key: &[u8],
+        context: &[u8],
+        shorten: fn(Context) -> Context,
+    ) -> Option<Bytes> {
+        let (secret, bucket) = (
+            &self.services.secret,
+            self.services.shards.ring.read().bucket(bucket).ok()?.id,
+        );
+        Some(shorten(Context::open(context, secret, bucket, key).ok()?).seal(secret, bucket, key))
     }
 
     /// Whether every shard has reported lately. A shard stops reporting while it is blocked.

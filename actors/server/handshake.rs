@@ -17,6 +17,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::client_session::serve_client;
 use super::connection_state::ConnectionState;
+use super::drain::stopping;
 use super::peer_session::serve_peer;
 use super::refusals::{REPLACED_TIMEOUT, bad_frame, last_frame, refuse_with};
 use super::services::Services;
@@ -41,7 +42,7 @@ pub async fn serve(
     let deadline = Instant::now() + HANDSHAKE_TIMEOUT;
     let accepted = tokio::select! {
         biased;
-        accepted = timeout_at(deadline, services.secure(stream)) => accepted,
+        accepted = timeout_at(deadline, services.secure(stream, address)) => accepted,
         () = state.replaced() => return,
     };
     let Ok(Some(Accepted { stream, security })) = accepted else {
@@ -143,7 +144,18 @@ async fn authenticate(
 ) -> Result<Caller, RequestError> {
     let hello = read_hello(first)?;
     if let PeerKind::Node { node, .. } = hello.peer_kind {
-        services.auth.check_peer(security, node)?;
+        services.auth.check_peer(address, security, node)?;
+        if services.auth.is_on
+            && services
+                .shards
+                .ring
+                .read()
+                .has_left(node, services.members.current().list())
+        {
+            let error = RequestError::Decommissioned { node };
+            services.auth.refuse_certificate(address, &error);
+            return Err(error);
+        }
     }
     services.auth.login(address, security, hello.login).await
 }
@@ -153,6 +165,9 @@ fn check_hello(
     first: &Frame,
     listener_kind: ListenerKind,
 ) -> Result<(PeerKind, u16), RequestError> {
+    if services.drain.is_closing(listener_kind) {
+        return Err(stopping(services.identity.node));
+    }
     let (ring, gossip) = (services.shards.ring.current(), services.members.current());
     let check = HandshakeCheck {
         node: services.identity.node,
@@ -232,7 +247,7 @@ impl Handshake {
                 let mut bytes = BytesMut::new();
                 welcome.encode(&mut bytes);
                 if send(&mut write, &bytes).await.is_ok() {
-                    serve_peer(services, peer, reader, write).await;
+                    serve_peer(services, peer, reader, write, state).await;
                 }
             }
         }

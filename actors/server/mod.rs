@@ -5,6 +5,7 @@ mod auth;
 mod batch_request;
 mod client_session;
 mod connection_state;
+mod drain;
 mod gateway;
 mod handshake;
 mod peer_session;
@@ -13,7 +14,8 @@ mod services;
 mod vitals;
 
 pub use accept::Acceptor;
-pub use auth::{AuthStats, Authenticator, Caller};
+pub use auth::{AuthStats, Authenticator, Caller, UserSource};
+pub use drain::{Drain, Stage};
 pub use gateway::Gateway;
 pub use services::Services;
 pub use vitals::{VitalSources, Vitals};

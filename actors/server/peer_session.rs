@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use cartwheel::admission::ListenerKind;
 use cartwheel::admission::is_shut_out;
 use cartwheel::coordination::{ClientRequest, KeyRequest, check_forwarded_write};
 use cartwheel::limits::{BACKGROUND_CREDITS, EXTENSION_CREDITS};
@@ -20,6 +21,8 @@ use cartwheel::store::Durability;
 use tokio::io::{ReadHalf, WriteHalf};
 use tokio::sync::Semaphore;
 
+use super::connection_state::ConnectionState;
+use super::drain::end_session;
 use super::services::{CLIENT_REPLY_LEN_MAX, PEER_REPLY_LEN_MAX, Services};
 use crate::runtime::Stream;
 use crate::shard::{CommandBatch, RequestBatch, Requester};
@@ -31,7 +34,12 @@ pub async fn serve_peer(
     (peer, incarnation): (NodeId, IncarnationId),
     mut reader: FrameReader<ReadHalf<Box<dyn Stream>>>,
     write: WriteHalf<Box<dyn Stream>>,
+    state: Arc<ConnectionState>,
 ) {
+    let _open = services.drain.add(ListenerKind::Bridge, &state);
+    if services.drain.is_closing(ListenerKind::Bridge) {
+        state.replace();
+    }
     // The peer may have learned of a new bucket while disconnected from this node.
     services.sync_buckets(peer);
     let outbox = Arc::new(Outbox::between_nodes());
@@ -47,6 +55,7 @@ pub async fn serve_peer(
     let session = PeerSession {
         services,
         peer,
+        incarnation,
         outbox: Arc::clone(&outbox),
         calls: Arc::new(Semaphore::new(BACKGROUND_CREDITS as usize)),
         extension_calls: Arc::new(Semaphore::new(EXTENSION_CREDITS as usize)),
@@ -60,17 +69,30 @@ pub async fn serve_peer(
             }
         }
     };
+    let mut written = std::pin::pin!(write_out(&outbox, write));
     tokio::select! {
         biased;
-        error = served => tracing::info!(%peer, %error, "peer connection ended"),
-        () = write_out(&outbox, write) => {}
+        () = state.replaced() => {}
+        error = served => {
+            tracing::info!(%peer, %error, "peer connection ended");
+            return outbox.close();
+        }
+        () = &mut written => return,
     }
+    end_session(
+        session.services.identity.node,
+        &outbox,
+        &mut reader,
+        written,
+    )
+    .await;
     outbox.close();
 }
 
 struct PeerSession {
     services: Arc<Services>,
     peer: NodeId,
+    incarnation: IncarnationId,
     outbox: Arc<Outbox>,
     /// Credits for calls in flight. Batches are counted separately.
     calls: Arc<Semaphore>,
@@ -82,11 +104,7 @@ impl PeerSession {
     fn take(&self, frames: &mut Vec<Frame>) {
         let shards = &self.services.shards;
         let ring = shards.ring.read();
-        if is_shut_out(
-            self.peer,
-            ring.layout(),
-            self.services.members.current().list(),
-        ) {
+        if self.is_shut_out(&ring) {
             // The peer learns the reason when it reconnects.
             self.outbox.close();
             return frames.clear();
@@ -103,6 +121,27 @@ impl PeerSession {
         }
         commands.send();
         requests.send();
+    }
+
+    /// A node that has left keeps the links of its last process, which may still be draining, and no others.
+    fn is_shut_out(&self, ring: &Ring) -> bool {
+        let gossip = self.services.members.current();
+        let last = || {
+            Some(
+                gossip
+                    .list()
+                    .get(self.peer)?
+                    .published
+                    .as_ref()?
+                    .version
+                    .life
+                    .incarnation,
+            )
+        };
+        is_shut_out(self.peer, ring.layout(), gossip.list())
+            || self.services.auth.is_on
+                && ring.has_left(self.peer, gossip.list())
+                && last() != Some(self.incarnation)
     }
 
     fn puts(&self, frame: &Frame, ring: &Ring, commands: &mut CommandBatch<'_>) {
@@ -258,6 +297,7 @@ impl PeerSession {
         if shards.ring.current().bucket(key_request.bucket()).is_err() {
             self.services.sync_buckets(self.peer);
         }
+        self.outbox.request_received(0);
         let outbox = Arc::clone(&self.outbox);
         Ok(ClientRequest {
             client: ReplyTo::peer(shards.node, outbox, item.kind, item.operation),
@@ -291,8 +331,12 @@ impl PeerSession {
             return;
         };
         actix_rt::spawn(async move {
-            let handled =
-                services.handle(frame.kind, frame.body, frame.remaining_ms, false, len_max);
+            let handled = services.handle(
+                frame.kind,
+                frame.body,
+                services.envelope(frame.remaining_ms),
+                len_max,
+            );
             let outcome = handled.await;
             // Release the credit before replying, because the peer may send its next call at once.
             drop(credit);

@@ -1,5 +1,6 @@
 //! The last frame of a refused, evicted or broken connection: an error that tells the client why the connection ends.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -52,9 +53,14 @@ pub async fn dismiss(
 }
 
 /// Refuses a connection over the connection limit, with an error in reply to the connection's `Hello`.
-pub async fn refuse(services: &Services, listener_kind: ListenerKind, stream: Box<dyn Stream>) {
+pub async fn refuse(
+    services: &Services,
+    listener_kind: ListenerKind,
+    stream: Box<dyn Stream>,
+    address: IpAddr,
+) {
     let refusing = async {
-        let Some(Accepted { stream, .. }) = services.secure(stream).await else {
+        let Some(Accepted { stream, .. }) = services.secure(stream, address).await else {
             return;
         };
         let (read, write) = tokio::io::split(stream);

@@ -1,10 +1,12 @@
 //! Services shared by the sessions of a node.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use actix::Addr;
 use bytes::Bytes;
+use cartwheel::auth::Authority;
 use cartwheel::auth::{audited, bucket_of};
 use cartwheel::extension::Kinds;
 use cartwheel::failpoints::{self, PlantedBug};
@@ -15,7 +17,10 @@ use cartwheel::message::frame::HEADER_LEN;
 use cartwheel::node::NodeId;
 use cartwheel::replica::ReplicaError;
 use cartwheel::time::WallTime;
+use cartwheel::version::ContextSecret;
 
+use super::drain::Drain;
+use crate::bridge::Envelope;
 use crate::bridge::{PeerConnections, PeerIdentity, Peers, Router};
 use crate::cluster::{ClusterClock, LayoutSyncActor, Members, SyncBuckets};
 use crate::runtime::tls::{Accepted, Tls};
@@ -31,6 +36,8 @@ pub struct Services {
     pub cluster_clock: ClusterClock,
     pub tls: Option<Arc<Tls>>,
     pub auth: Arc<Authenticator>,
+    pub secret: ContextSecret,
+    pub drain: Arc<Drain>,
     /// Whether the store is rebuilding, and may lack acknowledged writes.
     pub rebuild: Arc<StoreRebuild>,
     /// The longest time that a record may be in flight between two nodes.
@@ -58,13 +65,13 @@ pub struct Services {
 
 impl Services {
     /// Answers the TLS handshake of a connection, if the node has TLS. `None` if the handshake fails.
-    pub async fn secure(&self, stream: Box<dyn Stream>) -> Option<Accepted> {
+    pub async fn secure(&self, stream: Box<dyn Stream>, address: IpAddr) -> Option<Accepted> {
         let Some(tls) = &self.tls else {
             return Some(Accepted::plaintext(stream));
         };
         let accepted = tls.accept(stream).await;
         accepted
-            .inspect_err(|error| tracing::debug!(%error, "TLS handshake failed"))
+            .inspect_err(|error| self.auth.audit_handshake(address, error))
             .ok()
     }
 
@@ -77,9 +84,8 @@ impl Services {
         remaining_ms: u32,
         is_repeated: bool,
     ) -> Result<Bytes, RequestError> {
-        let authorized = self
-            .auth
-            .authorize(caller, kind, bucket_of(kind, &body)?.as_deref());
+        let bucket = bucket_of(kind, &body)?;
+        let authorized = self.auth.authorize(caller, kind, bucket.as_deref());
         let command = audited(kind, &body);
         let outcome = match authorized {
             Ok(()) => {
@@ -87,7 +93,17 @@ impl Services {
                 command
                     .iter()
                     .for_each(|command| caller.audit(command, "received"));
-                self.handle(kind, body, remaining_ms, is_repeated, CLIENT_REPLY_LEN_MAX)
+                let authority = Some(Authority {
+                    principal: caller.principal.clone(),
+                    kind,
+                    bucket,
+                });
+                let envelope = Envelope {
+                    is_repeated,
+                    authority,
+                    ..self.envelope(remaining_ms)
+                };
+                self.handle(kind, body, envelope, CLIENT_REPLY_LEN_MAX)
                     .await
             }
             Err(error) => Err(error),
@@ -97,19 +113,21 @@ impl Services {
             .for_each(|command| caller.audit_outcome(command, outcome.as_ref().err()));
         outcome
     }
+    pub fn envelope(&self, remaining_ms: u32) -> Envelope {
+        Envelope::within(self.shards.time_limit(remaining_ms))
+    }
+
     /// Handles a request for the node itself within the time that its sender waits. The reply has no more than
     /// `len_max` bytes.
     pub async fn handle(
         &self,
         kind: Kind,
         body: Bytes,
-        remaining_ms: u32,
-        is_repeated: bool,
+        envelope: Envelope,
         len_max: usize,
     ) -> Result<Bytes, RequestError> {
-        let wait = self.shards.time_limit(remaining_ms);
-        let handled =
-            tokio::time::timeout(wait, self.router.encoded(kind, body, wait, is_repeated)).await;
+        let wait = envelope.wait;
+        let handled = tokio::time::timeout(wait, self.router.encoded(kind, body, envelope)).await;
         let outcome = handled.unwrap_or_else(|_| Err(RequestError::no_reply_within(wait)));
         outcome.and_then(|body| unless_too_large(body, len_max))
     }

@@ -17,6 +17,8 @@ use crate::server::AuthStats;
 pub struct Vitals {
     pub view: View,
     pub is_restoring: bool,
+    /// In milliseconds since 1970; zero before the first complete backup.
+    pub last_backup_ms: u64,
     pub store: StoreStats,
     /// The node has every write that the other owners had this long ago; the uptime until anti-entropy proves that.
     pub proof_age: Duration,
@@ -40,6 +42,14 @@ impl Vitals {
         Self {
             view: shards.ring.read().layout().view(),
             is_restoring: shards.ring.read().restoring().is_some(),
+            last_backup_ms: shards
+                .ring
+                .read()
+                .layout()
+                .state()
+                .epoch
+                .metadata
+                .last_backup_ms,
             store: sources
                 .store
                 .upgrade()

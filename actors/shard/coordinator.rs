@@ -370,6 +370,7 @@ impl Handler<PeerEvent> for CoordinatorActor {
         match event {
             PeerEvent::Up(peer) => self.machine.on_peer_up(peer),
             PeerEvent::Down(peer) => self.machine.on_peer_down(peer, now, &mut self.effects),
+            PeerEvent::Drained(peer) => self.machine.on_peer_drained(peer, now, &mut self.effects),
             PeerEvent::Stored(peer, stored) => self.stored(peer, stored),
             PeerEvent::Got(peer, got) => {
                 for (operation, reply) in got.items {

@@ -42,9 +42,10 @@ impl Drop for ForwardedReplies {
 }
 
 pub(super) fn send_forwarded(outbox: &Outbox, items: Vec<ForwardedItem>) {
-    let body = encode(&Forwarded { items });
+    let (count, body) = (items.len(), encode(&Forwarded { items }));
     // The push fails only if the connection is closed, and the peer then counts its requests as failed.
     let _ = outbox.push(&reply_frame(Forward::KIND, 0, Ok(body)));
+    (0..count).for_each(|_| outbox.request_answered(0));
 }
 
 /// The size of a reply. An error that carries siblings can be as large as the reply to a read.

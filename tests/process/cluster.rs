@@ -264,7 +264,7 @@ pub fn directory() -> TempDir {
 
 async fn answers(endpoint: &str) -> bool {
     match Client::builder().endpoints([endpoint]).build().await {
-        Ok(client) => client.status().await.is_ok(),
+        Ok(client) => client.ring().await.is_ok(),
         Err(_) => false,
     }
 }

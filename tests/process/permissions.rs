@@ -33,7 +33,7 @@ const USERS: [(&str, Option<(Role, &str)>); 6] = [
 fn first_user_of_message(name: &str) -> &'static str {
     match name {
         "BucketList" | "Status" | "Ring" | "Hints" | "Counters" | "Repair" | "Cluster"
-        | "LayoutHistory" | "Jobs" | "BucketSizes" => "monitor",
+        | "LayoutHistory" | "Jobs" | "BucketSizes" | "Survey" => "monitor",
         "Get" | "GetBatch" | "List" | "Scan" | "Locate" | "Tombstone" => "reader",
         "Put" | "PutBatch" | "Delete" | "DeleteBatch" => "writer",
         "BucketCreate" | "BucketChange" => "owner",
@@ -54,7 +54,26 @@ fn first_user_of_route(method: &str, path: &str) -> Option<&'static str> {
     })
 }
 
-fn may(user: &str, first: &str) -> bool {
+/// The role backup is beside the others: it has the rights of the reader, and these.
+const OF_BACKUPS: [&str; 6] = [
+    "SliceRead",
+    "SliceLeaves",
+    "MetadataExport",
+    "RepairNow",
+    "BackupEnd",
+    "post /api/v1/repair",
+];
+
+fn users() -> impl Iterator<Item = (&'static str, Option<(Role, &'static str)>)> {
+    USERS
+        .into_iter()
+        .chain([("nightly", Some((Role::Backup, "*")))])
+}
+
+fn may(user: &str, first: &str, request: &str) -> bool {
+    if user == "nightly" {
+        return OF_BACKUPS.contains(&request) || may("reader", first, request);
+    }
     USERS
         .iter()
         .skip_while(|(name, _)| *name != first)
@@ -144,7 +163,7 @@ fn body_without_key(name: &str) -> Bytes {
 
 async fn with_users() -> Secure {
     let secure = Secure::start().await;
-    for (name, grant) in USERS {
+    for (name, grant) in users() {
         secure.add(name, grant).await;
     }
     secure
@@ -185,7 +204,7 @@ async fn check_messages(secure: &Secure) {
             .await;
         assert_eq!(without_hello, Err(RequestError::HelloExpected));
     }
-    for (user, _) in USERS {
+    for (user, _) in users() {
         let mut raw = Raw::open(&secure.tls, &endpoint).await;
         raw.hello(client(), Some(user)).await.unwrap();
         for entry in TABLE.iter().filter(|entry| entry.path != Path::Handshake) {
@@ -209,7 +228,7 @@ async fn check_messages(secure: &Secure) {
             let is_forbidden = matches!(error, Some(RequestError::Forbidden { .. }));
             assert_eq!(
                 !is_forbidden,
-                may(user, first_user_of_message(entry.name)),
+                may(user, first_user_of_message(entry.name), entry.name),
                 "{} by {user}: {error:?}",
                 entry.name
             );
@@ -244,7 +263,7 @@ async fn check_routes(secure: &Secure) {
                 .await
                 .status;
             assert_eq!(nobody, if first.is_some() { 401 } else { 200 }, "{line}");
-            for (user, _) in USERS {
+            for (user, _) in users() {
                 let status = send(
                     &secure.tls,
                     &address,
@@ -257,7 +276,7 @@ async fn check_routes(secure: &Secure) {
                 assert_ne!(status, 401);
                 assert_eq!(
                     status != 403,
-                    first.is_none_or(|first| may(user, first)),
+                    first.is_none_or(|first| may(user, first, &format!("{method} {path}"))),
                     "{line} by {user}: {status}"
                 );
             }

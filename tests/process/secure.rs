@@ -28,7 +28,11 @@ pub struct Secure {
 
 impl Secure {
     pub async fn start() -> Self {
-        let mut cluster = Cluster::planned();
+        Self::of(3).await
+    }
+
+    pub async fn of(nodes: u16) -> Self {
+        let mut cluster = Cluster::planned_of(nodes);
         let dir = cluster.data.path().to_owned();
         let (text, members) = (dir.to_str().unwrap(), cluster.endpoints());
         run(&[
@@ -43,7 +47,7 @@ impl Secure {
         ])
         .await
         .ok();
-        for node in 1..=3 {
+        for node in 1..=nodes {
             // The harness starts each node with a file of its own, so the paths in it get the node's directory.
             let config =
                 fs::read_to_string(dir.join(format!("node-{node}/cartwheel.toml"))).unwrap();
@@ -61,7 +65,7 @@ impl Secure {
                 .tls(tls.clone())
                 .timeout(Duration::from_secs(20))
         };
-        for node in 1..=3 {
+        for node in 1..=nodes {
             eventually(async || {
                 of(&cluster.endpoint(node))
                     .build()

@@ -31,7 +31,7 @@ fn signed(secure: &Secure, ca: &str, name: &str, until: i32) -> Tls {
     .unwrap()
 }
 
-fn node(node: u64) -> PeerKind {
+pub fn node(node: u64) -> PeerKind {
     PeerKind::Node {
         node: NodeId(node),
         store: StoreId(1),

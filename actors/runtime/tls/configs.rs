@@ -32,6 +32,8 @@ pub(super) struct Configs {
     pub(super) client: Arc<ClientConfig>,
     pub(super) node_expires: i64,
     pub(super) ca_expires: i64,
+    /// When the node's certificate or the last of the CAs expires.
+    pub(super) usable_until: i64,
 }
 
 impl Configs {
@@ -40,15 +42,14 @@ impl Configs {
             certificates("tls.ca", &pem.ca)?,
             certificates("tls.certificate", &pem.certificate)?,
         );
-        // The parser's error may quote the file.
-        let key = PrivateKeyDer::from_pem_slice(&pem.key)
-            .map_err(|_| bad("tls.key", "private key", "it must not be encrypted"))?;
+        let key = private_key(&pem.key)?;
         let found = Subject::of(&chain[0])
             .and_then(|subject| subject.common_name)
             .unwrap_or_default();
         let node = node_of(&found).ok_or(TlsError::NoNode { found })?;
         let (node_expires, ca_expires) = (expires(&chain), expires(&cas));
 
+        let last_ca = cas.chunks(1).map(expires).max().unwrap_or(0);
         let mut roots = RootCertStore::empty();
         cas.into_iter()
             .try_for_each(|ca| roots.add(ca))
@@ -107,6 +108,7 @@ impl Configs {
             client: Arc::new(client),
             node_expires,
             ca_expires,
+            usable_until: node_expires.min(last_ca),
         })
     }
 
@@ -119,6 +121,14 @@ impl Configs {
             }),
         }
     }
+}
+
+fn private_key(pem: &[u8]) -> Result<PrivateKeyDer<'static>, TlsError> {
+    // The parser's error may quote the file.
+    let key = PrivateKeyDer::from_pem_slice(pem)
+        .map_err(|_| bad("tls.key", "private key", "it must not be encrypted"))?;
+    ring::sign::any_supported_type(&key).map_err(|_| TlsError::KeyEncoding)?;
+    Ok(key)
 }
 
 /// The certificates of a file: at least one.

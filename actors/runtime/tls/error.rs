@@ -21,4 +21,9 @@ pub enum TlsError {
     Untrusted(rustls::Error),
     #[error("tls.key does not fit tls.certificate: {0}")]
     Key(rustls::Error),
+    /// Ring refuses an EC key without its public key, as keytool writes it, or with a padded scalar, as certtool may.
+    #[error(
+        "tls.key is no RSA (2048 bits or more), P-256, P-384 or Ed25519 key in a standard encoding: replace an EC key of keytool or certtool with the new.key of `openssl ec -in KEY -out new.key`"
+    )]
+    KeyEncoding,
 }

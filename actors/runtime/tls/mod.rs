@@ -14,7 +14,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use cartwheel::auth::node_of;
+use cartwheel::message::client::TlsStatus;
 use cartwheel::node::NodeId;
+use cartwheel::time::WallTime;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::time::timeout;
 use tokio_rustls::rustls::ClientConfig;
@@ -104,6 +106,14 @@ impl Tls {
             ca_expires: configs.ca_expires,
             failed_handshakes: self.failed_handshakes.load(Ordering::Relaxed),
             is_reload_failing: self.is_reload_failing.load(Ordering::Relaxed),
+        }
+    }
+
+    pub fn status(&self, WallTime(now_ms): WallTime) -> TlsStatus {
+        let expires = u64::try_from(self.configs.read().usable_until).unwrap_or(0);
+        TlsStatus {
+            has_expired: expires < now_ms / 1000,
+            has_bad_files: self.is_reload_failing.load(Ordering::Relaxed),
         }
     }
 

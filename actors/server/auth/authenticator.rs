@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::hash::Hash;
+use std::io;
 use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -11,14 +12,15 @@ use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::message::Kind;
 use cartwheel::message::client::{Login, Password, RequestError};
 use cartwheel::node::NodeId;
-use cartwheel::ring::Ring;
 use siphasher::sip128::{Hasher128, SipHasher};
+use tokio_rustls::rustls;
 
 use super::Caller;
+use super::UserSource;
 use super::failed_logins::FailedLogins;
 use super::throttle::{Throttle, Turn};
 use crate::runtime::tls::Security;
-use crate::runtime::{EntropySource, Locked, Passwords, SharedStats, Snapshot};
+use crate::runtime::{EntropySource, Locked, Passwords, SharedStats};
 
 /// The delay of the reply to a wrong password.
 const PENALTY: Duration = Duration::from_secs(1);
@@ -35,7 +37,7 @@ pub struct Authenticator {
     pub is_on: bool,
     pub passwords: Passwords,
     pub stats: SharedStats<AuthStats>,
-    ring: Snapshot<Ring>,
+    users: UserSource,
     entropy: Arc<dyn EntropySource>,
     throttle: Throttle,
     failed: FailedLogins,
@@ -59,12 +61,12 @@ struct Attempt {
 }
 
 impl Authenticator {
-    pub fn new(is_on: bool, ring: Snapshot<Ring>, entropy: Arc<dyn EntropySource>) -> Self {
+    pub fn new(is_on: bool, users: UserSource, entropy: Arc<dyn EntropySource>) -> Self {
         Self {
             is_on,
             passwords: Passwords::default(),
             stats: SharedStats::default(),
-            ring,
+            users,
             entropy,
             throttle: Throttle::default(),
             failed: FailedLogins::default(),
@@ -83,15 +85,22 @@ impl Authenticator {
         let principal = match (security, login) {
             _ if !self.is_on => Principal::Anonymous,
             (Security::Plaintext, _) => return Err(RequestError::TlsRequired),
-            (_, Some(login)) => self.by_password(address, login).await?,
+            (_, Some(login)) => {
+                self.users.fetch().await?;
+                self.by_password(address, login).await?
+            }
             (
                 Security::Encrypted {
                     certificate: Some(name),
                 },
                 None,
             ) => {
-                let principal = self.ring.read().users().of_certificate(name);
-                principal.inspect_err(|_| self.stats.lock().failed_logins += 1)?
+                // A node that asks its seed is no user.
+                if node_of(name).is_none() {
+                    self.users.fetch().await?;
+                }
+                let principal = self.users.ring().read().users().of_certificate(name);
+                principal.inspect_err(|error| self.refuse_certificate(address, error))?
             }
             (_, None) => {
                 return Err(unauthenticated(
@@ -103,7 +112,12 @@ impl Authenticator {
     }
 
     /// Checks that a connection has the certificate of the node that its `Hello` names.
-    pub fn check_peer(&self, security: &Security, peer: NodeId) -> Result<(), RequestError> {
+    pub fn check_peer(
+        &self,
+        address: IpAddr,
+        security: &Security,
+        peer: NodeId,
+    ) -> Result<(), RequestError> {
         match security {
             _ if !self.is_on => Ok(()),
             Security::Plaintext => Err(RequestError::TlsRequired),
@@ -114,12 +128,33 @@ impl Authenticator {
                 Ok(())
             }
             Security::Encrypted { .. } => {
-                self.stats.lock().failed_logins += 1;
-                Err(unauthenticated(&format!(
+                let error = unauthenticated(&format!(
                     "a link from {peer} needs the certificate of {peer}"
-                )))
+                ));
+                self.refuse_certificate(address, &error);
+                Err(error)
             }
         }
+    }
+
+    /// Logs a failed TLS handshake; as a failed login if the client's certificate was refused.
+    pub fn audit_handshake(&self, address: IpAddr, error: &io::Error) {
+        match error.get_ref().and_then(|cause| cause.downcast_ref()) {
+            Some(rustls::Error::InvalidCertificate(_)) => self.refuse_certificate(address, error),
+            _ => tracing::debug!(%error, "TLS handshake failed"),
+        }
+    }
+
+    /// Counts a failed login, and logs at most one a second for each address: such a login has no penalty.
+    pub fn refuse_certificate(&self, address: IpAddr, cause: &dyn std::error::Error) {
+        self.stats.lock().failed_logins += 1;
+        let digest = self.digest(address);
+        match self.failed.repeat(digest) {
+            Some(repeat) if !repeat.is_logged => return,
+            Some(_) => {}
+            None => self.failed.remember(digest),
+        }
+        tracing::warn!(target: "audit", %address, %cause, "login by certificate failed");
     }
 
     /// Checks a request against the permission column of the message table. `bucket` is the bucket that it names.
@@ -132,11 +167,12 @@ impl Authenticator {
         if !self.is_on {
             return Ok(());
         }
-        let authorized = self
-            .ring
-            .read()
-            .users()
-            .authorize(&caller.principal, kind, bucket);
+        let authorized =
+            self.users
+                .ring()
+                .read()
+                .users()
+                .authorize(&caller.principal, kind, bucket);
         authorized.inspect_err(|_| self.stats.lock().denied_requests += 1)
     }
 
@@ -165,7 +201,7 @@ impl Authenticator {
     }
 
     fn attempt(&self, address: IpAddr, Login { user, password }: &Login) -> Attempt {
-        let (name, hash, since) = match self.ring.read().users().get(user) {
+        let (name, hash, since) = match self.users.ring().read().users().get(user) {
             Some(User {
                 password, since, ..
             }) => (user.clone(), password.clone(), *since),
@@ -210,7 +246,7 @@ impl Authenticator {
     }
 
     fn remember(&self, name: &str, digest: u128) {
-        let (ring, mut verified) = (self.ring.read(), self.verified.lock());
+        let (ring, mut verified) = (self.users.ring().read(), self.verified.lock());
         verified.retain(|name, _| ring.users().get(name).is_some());
         verified.insert(name.to_owned(), digest);
     }
