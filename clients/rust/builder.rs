@@ -69,7 +69,8 @@ impl ClientBuilder {
     }
 
     /// Sets the client addresses of nodes, as `host:port`. One endpoint is enough; with several endpoints, the client
-    /// keeps working when a node is down.
+    /// keeps working when a node is down. Each address of a name is an endpoint, and names are resolved again every five
+    /// to ten seconds.
     pub fn endpoints<E: AsRef<str>>(mut self, endpoints: impl IntoIterator<Item = E>) -> Self {
         let endpoints = endpoints.into_iter();
         self.endpoints = endpoints.map(|endpoint| endpoint.as_ref().into()).collect();
@@ -188,6 +189,11 @@ impl ClientBuilder {
             connections: self.connections,
             zone: self.zone,
             given: self.endpoints.clone(),
+            resolved: self
+                .endpoints
+                .iter()
+                .map(|endpoint| vec![Arc::clone(endpoint)])
+                .collect(),
             endpoints: self.endpoints,
             timeout: self.timeout,
             attempt_timeout: self.attempt_timeout.min(TIMEOUT_MAX),

@@ -1,15 +1,23 @@
 //! The connector, which is replaceable so that the client can also run in a simulated network.
 
+use std::collections::BTreeSet;
 use std::io;
+use std::net::SocketAddr;
 
 use futures::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
+use tokio::net::lookup_host;
 
 /// Connector to endpoints.
 pub trait Connect: Send + Sync + 'static {
-    /// Connects to an endpoint, as it was given to the builder.
+    /// Connects to an endpoint, as it was given to the builder or returned by [`resolve`](Self::resolve).
     fn connect(&self, endpoint: &str) -> BoxFuture<'static, io::Result<Streams>>;
+
+    /// Looks up the endpoints that a given endpoint stands for; `None` if it always stands for itself.
+    fn resolve(&self, _endpoint: &str) -> Option<BoxFuture<'static, io::Result<Vec<String>>>> {
+        None
+    }
 
     /// Whether the connections are fit to carry a password.
     fn is_encrypted(&self) -> bool {
@@ -30,6 +38,17 @@ pub struct Streams {
 pub struct TcpConnect;
 
 impl Connect for TcpConnect {
+    /// A name with several addresses of one family stands for `name:port (address:port)` with each of them.
+    fn resolve(&self, endpoint: &str) -> Option<BoxFuture<'static, io::Result<Vec<String>>>> {
+        let name = endpoint
+            .parse::<SocketAddr>()
+            .is_err()
+            .then(|| endpoint.to_owned())?;
+        Some(Box::pin(async move {
+            Ok(by_address(&name, lookup_host(&name).await?.collect()))
+        }))
+    }
+
     fn connect(&self, endpoint: &str) -> BoxFuture<'static, io::Result<Streams>> {
         let endpoint = endpoint.to_owned();
         Box::pin(async move {
@@ -42,8 +61,28 @@ impl Connect for TcpConnect {
     }
 }
 
+/// One IPv4 and one IPv6 address are one machine, which often listens on only one of them.
+fn by_address(name: &str, addresses: BTreeSet<SocketAddr>) -> Vec<String> {
+    let (v4, v6): (Vec<_>, Vec<_>) = addresses.into_iter().partition(SocketAddr::is_ipv4);
+    if v4.len().max(v6.len()) < 2 {
+        return vec![name.to_owned()];
+    }
+    v4.iter()
+        .chain(&v6)
+        .map(|address| format!("{name} ({address})"))
+        .collect()
+}
+
+/// The name of an endpoint with its port, and where to connect to.
+pub(crate) fn name_and_address(endpoint: &str) -> (&str, &str) {
+    endpoint
+        .strip_suffix(')')
+        .and_then(|rest| rest.split_once(" ("))
+        .unwrap_or((endpoint, endpoint))
+}
+
 pub(crate) async fn tcp(endpoint: String) -> io::Result<TcpStream> {
-    let stream = TcpStream::connect(endpoint).await?;
+    let stream = TcpStream::connect(name_and_address(&endpoint).1).await?;
     // Disable Nagle's algorithm, which could delay a small packet by 40 ms. The writer already combines queued
     // frames into one write.
     stream.set_nodelay(true)?;
@@ -76,5 +115,16 @@ mod tests {
         drop(streams);
         let read = tokio::io::copy(&mut node, &mut tokio::io::sink()).await;
         assert_eq!(read.unwrap_err().kind(), io::ErrorKind::ConnectionReset);
+    }
+
+    #[test]
+    fn each_address_of_a_name_is_an_endpoint_unless_they_are_of_one_machine() {
+        let endpoints = |addresses: [&str; 2]| {
+            by_address("db:7400", addresses.map(|own| own.parse().unwrap()).into())
+        };
+        assert_eq!(endpoints(["127.0.0.1:7400", "[::1]:7400"]), ["db:7400"]);
+        let two = endpoints(["10.0.0.2:7400", "10.0.0.1:7400"]);
+        assert_eq!(two, ["db:7400 (10.0.0.1:7400)", "db:7400 (10.0.0.2:7400)"]);
+        assert_eq!(name_and_address(&two[1]), ("db:7400", "10.0.0.2:7400"));
     }
 }

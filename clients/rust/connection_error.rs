@@ -79,6 +79,16 @@ impl ConnectionError {
             None => otherwise(source),
         }
     }
+    /// Whether the node is stopping, and has started no request that it has not answered.
+    pub(crate) fn is_drained(&self) -> bool {
+        matches!(
+            self,
+            Self::Refused {
+                refusal: RequestError::NotServing { .. }
+            }
+        )
+    }
+
     /// Whether the node has reached its connection limit.
     pub(crate) fn is_node_full(&self) -> bool {
         let full =

@@ -16,6 +16,8 @@ use crate::time_limit::TimeLimit;
 /// Interval between polls of the layout, as in the Dynamo paper.
 const LOOK_EVERY: Duration = Duration::from_secs(10);
 
+const RESOLVE_EVERY: Duration = Duration::from_secs(5);
+
 /// Minimum interval between polls: the polled node may not know the newest epoch yet.
 const LOOK_PAUSE: Duration = Duration::from_millis(500);
 
@@ -40,6 +42,7 @@ impl Current {
 /// Polls the nodes round-robin for the layout, forever. A reply with a newer epoch triggers an early poll.
 pub(crate) async fn follow(current: Arc<Current>) {
     loop {
+        resolve_again(&current).await;
         match refreshed(&current.get()).await {
             Ok(next) => current.replace(next),
             Err(error) => debug!(%error, "could not fetch the layout from any node"),
@@ -50,11 +53,29 @@ pub(crate) async fn follow(current: Arc<Current>) {
     }
 }
 
+/// Resolves the names among the endpoints, forever.
+pub(crate) async fn follow_names(current: Arc<Current>) {
+    loop {
+        sleep(RESOLVE_EVERY).await;
+        resolve_again(&current).await;
+    }
+}
+
+async fn resolve_again(current: &Current) {
+    let Some(settings) = current.get().settings.resolved_again().await else {
+        return;
+    };
+    match Exchange::open(settings).await {
+        Ok(next) => current.replace(next),
+        Err(error) => debug!(%error, "could not connect to the new addresses of the endpoints"),
+    }
+}
+
 async fn refreshed(exchange: &Exchange) -> Result<Exchange, Error> {
     let time = || TimeLimit::start(exchange.settings.timeout);
     let ring = exchange.ask(&Ring {}, time()).await?;
     let buckets = exchange.ask(&BucketList {}, time()).await?;
-    let endpoints = with_members(&exchange.settings.given, &ring);
+    let endpoints = with_members(&exchange.settings.resolved.concat(), &ring);
     let buckets = buckets.into_iter().map(|description| description.bucket);
     let directory = Directory::new(
         &ring,

@@ -7,13 +7,17 @@ use std::time::Duration;
 use crate::connect::Connect;
 use crate::connection::Handshake;
 use crate::entropy::SharedEntropy;
+use futures::future::join_all;
+use tokio::time::timeout;
 
-/// The settings of a client. Only the endpoints change, when a client that follows the layout discovers members.
+/// The settings of a client. Only the endpoints change: with the addresses of names, and with discovered members.
 #[derive(Clone)]
 pub(crate) struct Settings {
     /// The endpoints passed to the builder, in order.
     pub(crate) given: Vec<Arc<str>>,
-    /// The given endpoints, plus the endpoints of discovered members.
+    /// The endpoints that each given endpoint stands for.
+    pub(crate) resolved: Vec<Vec<Arc<str>>>,
+    /// The resolved endpoints, plus the endpoints of discovered members.
     pub(crate) endpoints: Vec<Arc<str>>,
     /// The zone whose nodes are preferred.
     pub(crate) zone: Option<String>,
@@ -31,6 +35,38 @@ pub(crate) struct Settings {
 }
 
 impl Settings {
+    pub(crate) fn has_names(&self) -> bool {
+        self.given
+            .iter()
+            .any(|endpoint| self.connect.resolve(endpoint).is_some())
+    }
+
+    /// These settings with the current addresses of all names; `None` if no address has changed. A name that does not
+    /// resolve keeps its addresses.
+    pub(crate) async fn resolved_again(&self) -> Option<Self> {
+        let lookups = self
+            .given
+            .iter()
+            .zip(&self.resolved)
+            .map(async |(endpoint, known)| {
+                let Some(lookup) = self.connect.resolve(endpoint) else {
+                    return known.clone();
+                };
+                match timeout(self.handshake.patience, lookup).await {
+                    Ok(Ok(found)) if !found.is_empty() => {
+                        found.into_iter().map(Arc::from).collect()
+                    }
+                    _ => known.clone(),
+                }
+            });
+        let resolved: Vec<Vec<Arc<str>>> = join_all(lookups).await;
+        (resolved != self.resolved).then(|| Self {
+            endpoints: resolved.concat(),
+            resolved,
+            ..self.clone()
+        })
+    }
+
     pub(crate) fn with_endpoints(&self, endpoints: Vec<Arc<str>>) -> Self {
         Self {
             endpoints,

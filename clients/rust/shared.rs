@@ -8,6 +8,7 @@ use tokio::task::JoinSet;
 
 use crate::error::Error;
 use crate::exchange::Exchange;
+use crate::follow::follow_names;
 use crate::follow::{Current, follow};
 use crate::settings::Settings;
 use crate::time_limit::TimeLimit;
@@ -15,17 +16,21 @@ use crate::time_limit::TimeLimit;
 #[derive(Debug)]
 pub struct Shared {
     current: Arc<Current>,
-    /// The task that follows the layout, if there is one.
+    /// The task that follows the layout or the addresses of names, if there is one.
     _follower: JoinSet<()>,
 }
 
 impl Shared {
     /// Opens the connections and waits until the first is established.
     pub async fn open(settings: Settings, follows_layout: bool) -> Result<Self, Error> {
+        let settings = settings.resolved_again().await.unwrap_or(settings);
+        let has_names = settings.has_names();
         let current = Arc::new(Current::new(Exchange::open(settings).await?));
         let mut follower = JoinSet::new();
         if follows_layout {
             follower.spawn(follow(Arc::clone(&current)));
+        } else if has_names {
+            follower.spawn(follow_names(Arc::clone(&current)));
         }
         Ok(Self {
             current,

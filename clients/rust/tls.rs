@@ -13,9 +13,14 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName}
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
 use crate::connect::{Connect, Streams, tcp};
+use crate::connect::{TcpConnect, name_and_address};
 
 /// The size of a socket read. rustls alone would ask for 4 KiB at a time.
 const READ_LEN: usize = 32 * 1024;
+
+/// Ring refuses an EC key without its public key, as keytool writes it, or with a padded scalar, as certtool may.
+const KEY_ENCODING: &str = "no RSA (2048 bits or more), P-256, P-384 or Ed25519 key in a standard encoding: replace an EC \
+                            key of keytool or certtool with the new.key of `openssl ec -in client.key -out new.key`";
 
 /// TLS settings: the CAs to trust, and optionally a client certificate. A node's certificate must name the host of its
 /// endpoint.
@@ -81,6 +86,11 @@ impl Tls {
         };
         let key = PrivateKeyDer::from_pem_slice(key)
             .map_err(|_| invalid("client key", "no unencrypted key in PEM"))?;
+        let loaded = builder
+            .crypto_provider()
+            .key_provider
+            .load_private_key(key.clone_key());
+        loaded.map_err(|_| invalid("client key", KEY_ENCODING))?;
         let config = builder.with_client_auth_cert(certificates("client certificate", chain)?, key);
         Ok(Arc::new(config.map_err(|cause| invalid("client key", cause))?).into())
     }
@@ -93,15 +103,18 @@ impl From<Arc<ClientConfig>> for Tls {
 }
 
 impl Connect for Tls {
+    fn resolve(&self, endpoint: &str) -> Option<BoxFuture<'static, io::Result<Vec<String>>>> {
+        TcpConnect.resolve(endpoint)
+    }
+
     fn is_encrypted(&self) -> bool {
         true
     }
     fn connect(&self, endpoint: &str) -> BoxFuture<'static, io::Result<Streams>> {
         let (connector, endpoint) = (TlsConnector::from(Arc::clone(&self.0)), endpoint.to_owned());
         Box::pin(async move {
-            let host = endpoint
-                .rsplit_once(':')
-                .map_or(&*endpoint, |(host, _)| host);
+            let (name, _) = name_and_address(&endpoint);
+            let host = name.rsplit_once(':').map_or(name, |(host, _)| host);
             let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned())
                 .map_err(io::Error::other)?;
             let stream = BufReader::with_capacity(READ_LEN, tcp(endpoint).await?);

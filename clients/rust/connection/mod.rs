@@ -137,6 +137,9 @@ impl Connection {
         entry.call = None;
         let cause = match outcome {
             Ok(Ok(frame)) => return Ok(frame),
+            Ok(Err(Lost::Broken(cause))) if cause.is_drained() => {
+                return Err(Failure::unsent(cause.into()));
+            }
             Ok(Err(Lost::Broken(cause))) => AttemptError::Connection(cause),
             // `Err`: the connection's task was dropped with the client.
             Ok(Err(Lost::Expired)) | Err(_) => AttemptError::NoReply,

@@ -9,6 +9,7 @@ mod batches;
 mod deadlines;
 mod endpoints;
 mod following;
+mod names;
 mod outages;
 mod pipelining;
 mod request_ids;
