@@ -3,6 +3,7 @@
 import contextlib
 import socket
 import socketserver
+import ssl
 import struct
 import threading
 from collections.abc import Callable
@@ -65,6 +66,11 @@ def hang_up(request: Received) -> None:
     request.connection.shutdown(socket.SHUT_RDWR)
 
 
+def last_frame(name: str = "NotServing") -> bytes:
+    body: bytes = msgpack.packb(error("RetryElsewhere", name, 1, "it is stopping"))
+    return HEADER.pack(16 + len(body), 1, 0, 3, 0, 1) + body
+
+
 def ignore(request: Received) -> None:
     pass
 
@@ -74,8 +80,16 @@ class FakeNode(socketserver.ThreadingTCPServer):
 
     daemon_threads = True
 
-    def __init__(self, *script: Action, hello: Action | None = None, **welcome: int) -> None:
+    def __init__(
+        self,
+        *script: Action,
+        hello: Action | None = None,
+        tls: ssl.SSLContext | None = None,
+        **welcome: int,
+    ) -> None:
         super().__init__(("127.0.0.1", 0), _Session)
+        if tls is not None:
+            self.socket = tls.wrap_socket(self.socket, server_side=True)
         defaults = {"version": 1, "credits": 1024, "frame_limit": 10 << 20, "time_ms": TIME_MS}
         self.hello = hello or reply(defaults | welcome)
         self.endpoint = f"127.0.0.1:{self.server_address[1]}"

@@ -35,7 +35,7 @@ def golden(name: str, label: str) -> bytes:
 
 @pytest.fixture
 def bucket(monkeypatch: pytest.MonkeyPatch) -> Operations[bytes]:
-    client = AsyncClient("localhost:1")
+    client = AsyncClient("127.0.0.1:1")
     monkeypatch.setattr(client._exchange.clock, "issue", lambda: 1_800_000_000_000 << 16)
     monkeypatch.setattr("os.urandom", lambda _: ID)
     return Operations(client._exchange, client._follower, "default", BYTES)

@@ -1,10 +1,14 @@
 """TLS and users, against a real node."""
 
+import shutil
 import socket
 import ssl
+import subprocess
+from collections.abc import Callable
 from pathlib import Path
 
 import pytest
+from fake_node import FakeNode, echo
 from secure_node import PASSWORD, SecureNode
 from support import Connect, eventually
 
@@ -88,3 +92,22 @@ def test_a_password_is_never_sent_without_tls() -> None:
         cw.Client("localhost:7400", user="shop", password=PASSWORD)
     with pytest.raises(TypeError, match="`tls` must be"):
         cw.AsyncClient("localhost:7400", tls=False, user="shop", password=PASSWORD)  # type: ignore[arg-type]
+
+
+@pytest.mark.skipif(shutil.which("openssl") is None, reason="needs openssl")
+def test_an_intermediate_ca_is_enough_to_trust(
+    connect: Connect, fake: Callable[..., FakeNode], tmp_path: Path
+) -> None:
+    new = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
+    for name, options in {
+        "root": "",
+        "ca": "-CA root.crt -CAkey root.key",
+        "node": "-CA ca.crt -CAkey ca.key -addext subjectAltName=DNS:localhost",
+    }.items():
+        command = f"{new} -subj /CN={name} -keyout {name}.key -out {name}.crt {options}"
+        subprocess.run(command.split(), cwd=tmp_path, check=True, capture_output=True)
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(tmp_path / "node.crt", tmp_path / "node.key")
+    endpoint = fake(echo, tls=context).endpoint.replace("127.0.0.1", "localhost")
+    client = connect(endpoint, tls=cw.Tls.from_directory(tmp_path))
+    assert client.bucket("b").get("k").value() == b"k"

@@ -131,8 +131,21 @@ class LocalCluster:
         self._originals.discard(node)
         os.kill(self._running.pop(node), signal.SIGKILL)
 
+    def stop(self, node: int) -> None:
+        """Stops a node with SIGTERM, and waits until it has drained and exited."""
+        # `cartwheel dev` exits with the last of its nodes, and so do its relays between nodes.
+        if self._is_cuttable and self._originals == {node}:
+            raise ValueError(f"node {node} is the last one that was never stopped")
+        self._originals.discard(node)
+        process, deadline = self._running.pop(node), time.monotonic() + _PATIENCE
+        os.kill(process, signal.SIGTERM)
+        while self._exists(process):
+            if time.monotonic() > deadline:
+                raise TimeoutError(f"node {node} still runs {_PATIENCE} seconds after SIGTERM")
+            time.sleep(0.02)
+
     def restart(self, node: int) -> None:
-        """Starts a killed node, and waits until it accepts requests."""
+        """Starts a killed or stopped node, and waits until it accepts requests."""
         config = self.directory / f"node-{node}" / "config.toml"
         arguments = ["serve", f"--config={config}", "--stop-on-stdin-close"]
         self._running[node] = self._spawn(arguments, f"node-{node}/log").pid
@@ -171,6 +184,16 @@ class LocalCluster:
             )
         self._children.append(child)
         return child
+
+    def _exists(self, process: int) -> bool:
+        # A child exists until its parent has polled it.
+        for child in self._children:
+            child.poll()
+        try:
+            os.kill(process, 0)
+        except ProcessLookupError:
+            return False
+        return True
 
     def _first_line(self, dev: "subprocess.Popen[bytes]") -> bytes:
         assert dev.stdout is not None

@@ -17,6 +17,8 @@ class Tls:
         """Loads `ca.crt`, and `client.crt` with `client.key` if either of the two exists."""
         folder = Path(directory)
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        # Every certificate in `ca.crt` is a trust anchor, also that of an intermediate CA.
+        context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
         context.load_verify_locations(_existing(folder / "ca.crt"))
         certificate, key = folder / "client.crt", folder / "client.key"
         if certificate.exists() or key.exists():

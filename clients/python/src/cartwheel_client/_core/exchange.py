@@ -10,6 +10,7 @@ from . import frames, messages, refusals
 from .attempts import Attempts, error_of
 from .clock import WriteClock
 from .health import Health
+from .names import Names
 from .settings import Settings
 from .steps import Call, Failure, Frame, Lost, Retire, Sleep, Stage, Steps
 
@@ -37,6 +38,7 @@ class Exchange:
         self.settings = settings
         self.clock = WriteClock()
         self.health = Health(settings.endpoints)
+        self.names = Names(settings, self.health)
         self.near: Collection[str] = ()
         self.epoch = 0
         """The layout epoch of the latest reply."""
@@ -49,6 +51,7 @@ class Exchange:
 
     def ask(self, request: Request[T], attempts: Attempts) -> Steps[T]:
         while True:
+            yield from self.names.refresh(attempts.deadline)
             call = self._next_call(request, attempts)
             if call is None:
                 pause = self._pause_for_connection(attempts)
@@ -130,5 +133,5 @@ class Exchange:
         if refused:
             return attempts.retry(max(refused, key=refusals.is_worth_a_retry))
         attempts.unconnected.clear()
-        may_return = self.health.may_be_restarting(time.monotonic())
+        may_return = self.names.look() or self.health.may_be_restarting(time.monotonic())
         return _RECONNECT_PAUSE if may_return and attempts.allows(_RECONNECT_PAUSE) else None

@@ -56,8 +56,7 @@ class Follower:
         decode = functools.partial(Layout, buckets, settings.zone)
         layout = yield from self._ask(messages.RING, decode, deadline)
         self._layout, self._exchange.near = layout, layout.near
-        # The given endpoints stay, since the members' own addresses may be unreachable from here.
-        for endpoint in self._exchange.health.replace([*settings.endpoints, *layout.endpoints]):
+        for endpoint in self._exchange.names.set_members(layout.endpoints):
             yield Retire(endpoint)
 
     def _ask(self, kind: int, decode: Callable[[Any], T], deadline: float) -> Steps[T]:

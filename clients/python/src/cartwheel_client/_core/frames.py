@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 from ..errors import ProtocolError, RequestTooLong, Unreachable
 from .messages import decode_refusal, unpack
-from .steps import Failure, Frame
+from .steps import Drained, Failure, Frame
 
 REQUEST, REPLY, ERROR, REPEATED = 0, 1, 3, 16
 
@@ -45,8 +45,9 @@ class Reader:
         self._buffer += data
         while (frame := self._next()) is not None:
             if frame.call_id == 0 and frame.flags == ERROR:
-                cause = decode_refusal(unpack(frame.body)).message
-                raise Failure(Unreachable, f"the node closed the connection: {cause}")
+                cause = decode_refusal(unpack(frame.body))
+                failure = Drained if cause.name == "NotServing" else Failure
+                raise failure(Unreachable, f"the node closed the connection: {cause.message}")
             yield frame
 
     def _next(self) -> Frame | None:

@@ -53,6 +53,9 @@ class Health(ForkAware):
     def after_fork(self) -> None:
         self._lock = threading.Lock()
 
+    def __contains__(self, name: str) -> bool:
+        return name in self._endpoints
+
     def replace(self, endpoints: Sequence[str]) -> set[str]:
         """Sets the endpoints, and returns those that are gone."""
         with self._lock:

@@ -29,10 +29,15 @@ class Failure(Exception):
         self.refusal = refusal
 
 
+class Drained(Failure):
+    """The last frame of a stopping node, which has started no request that it has not answered."""
+
+
 class Stage(enum.Enum):
     """How far a call got."""
 
     CONNECTING = enum.auto()
+    """The endpoint accepted no connection, or drained the connection before it read the call."""
     UNSENT = enum.auto()
     SENT = enum.auto()
 

@@ -3,12 +3,13 @@
 import asyncio
 import contextlib
 import functools
+import ssl
 import time
 from typing import TypeVar
 
 from .. import _fork
+from .._core import names
 from .._core.exchange import Exchange
-from .._core.settings import address
 from .._core.steps import Call, Failure, Frame, Lost, Retire, Sleep, Stage, Steps
 from . import sockets
 from .pipeline import Pipeline
@@ -82,12 +83,29 @@ class _Pool:
         return failure
 
     async def _greet(self, pipeline: Pipeline, endpoint: str) -> None:
-        loop, (host, port) = asyncio.get_running_loop(), address(endpoint)
-        await loop.create_connection(lambda: pipeline, host, port, ssl=self._exchange.settings.tls)
+        await self._dial(pipeline, endpoint)
         welcome = await pipeline.welcome
         if isinstance(welcome, Failure):
             raise welcome
         self._exchange.clock.observe(welcome.time_ms)
+
+    async def _dial(self, pipeline: Pipeline, endpoint: str) -> None:
+        (name, addresses), tls = names.targets(endpoint), self._exchange.settings.tls
+        connect = functools.partial(
+            asyncio.get_running_loop().create_connection,
+            lambda: pipeline,
+            ssl=tls,
+            server_hostname=None if tls is None else name,
+        )
+        for address in addresses[:-1]:
+            try:
+                await connect(*address)
+                return
+            except OSError as cause:
+                # A failed TLS handshake shows that the machine listens at this address.
+                if isinstance(cause, ssl.SSLError) or pipeline.ended is not None:
+                    raise
+        await connect(*addresses[-1])
 
     def _failed(self, endpoint: str, began: float) -> None:
         # Callers that cancel sooner than the client times out would never report a dead node.

@@ -1,5 +1,6 @@
 """The blocking transport. A call has its connection to itself, so threads never share a socket."""
 
+import contextlib
 import socket
 import ssl
 import threading
@@ -7,10 +8,10 @@ import time
 from typing import TypeVar
 
 from .. import _fork
-from .._core import frames, handshake
+from .._core import frames, handshake, names
 from .._core.exchange import Exchange
-from .._core.settings import Settings, address
-from .._core.steps import Call, Failure, Frame, Lost, Retire, Sleep, Stage, Steps
+from .._core.settings import Settings
+from .._core.steps import Call, Drained, Failure, Frame, Lost, Retire, Sleep, Stage, Steps
 from ..errors import ProtocolError
 from . import sockets
 
@@ -28,10 +29,17 @@ def _left(deadline: float) -> float:
     return min(left, _WAIT_MAX)
 
 
+def _open(addresses: list[tuple[str, int]], deadline: float) -> socket.socket:
+    for address in addresses[:-1]:
+        with contextlib.suppress(OSError):
+            return socket.create_connection(address, _left(deadline))
+    return socket.create_connection(addresses[-1], _left(deadline))
+
+
 class Connection(_fork.ForkAware):
     def __init__(self, endpoint: str, deadline: float) -> None:
-        self._host, port = address(endpoint)
-        self._socket = socket.create_connection((self._host, port), _left(deadline))
+        self._host, addresses = names.targets(endpoint)
+        self._socket = _open(addresses, deadline)
         self._reader = frames.Reader()
         self._call_id = handshake.CALL_ID
         self.frame_limit = 0
@@ -47,10 +55,15 @@ class Connection(_fork.ForkAware):
         self.frame_limit = welcome.frame_limit
         return welcome
 
-    def call(self, call: Call, body: bytes, deadline: float) -> Frame:
+    def call(self, call: Call, body: bytes, deadline: float) -> Frame | Lost:
         self._call_id += 1
         remaining = frames.remaining_ms(_left(deadline))
-        self._send(frames.encode(call.kind, call.flags, self._call_id, remaining, body), deadline)
+        request = frames.encode(call.kind, call.flags, self._call_id, remaining, body)
+        try:
+            self._send(request, deadline)
+        except (ConnectionError, ssl.SSLError) as cause:
+            # The end of the frame was not sent, and a node starts only complete requests.
+            return Lost(sockets.broken(cause), Stage.UNSENT)
         frame = self._receive(deadline)
         if frame.call_id != self._call_id:
             raise Failure(ProtocolError, f"a reply to call {frame.call_id}, which is not in flight")
@@ -63,13 +76,15 @@ class Connection(_fork.ForkAware):
             rest = rest[self._socket.send(rest) :]
 
     def _receive(self, deadline: float) -> Frame:
+        # The last frame of the connection may have been read together with the previous reply.
+        data = b""
         while True:
+            for frame in self._reader.feed(data):
+                return frame
             self._socket.settimeout(_left(deadline))
             data = self._socket.recv(_READ_SIZE)
             if not data:
                 raise sockets.broken(None)
-            for frame in self._reader.feed(data):
-                return frame
 
     def is_alive(self) -> bool:
         """Checks an idle connection: a write on a closed one would be in doubt for no reason."""
@@ -156,6 +171,8 @@ class Transport(_fork.ForkAware):
             _left(deadline)
             stage = Stage.SENT
             return connection.call(call, body, deadline)
+        except Drained as failure:
+            return Lost(failure, Stage.CONNECTING)
         except Failure as failure:
             return Lost(failure, stage)
         except TimeoutError:
@@ -190,7 +207,7 @@ class Transport(_fork.ForkAware):
 
     def _give_back(self, endpoint: str, connection: Connection) -> None:
         with self._lock:
-            if not self._is_closed:
+            if not self._is_closed and endpoint in self._exchange.health:
                 self._idle.setdefault(endpoint, []).append(connection)
                 return
         connection.close()

@@ -11,7 +11,7 @@ from typing import cast
 
 from .._core import frames, handshake
 from .._core.settings import Settings
-from .._core.steps import Call, Failure, Frame, Lost, Stage
+from .._core.steps import Call, Drained, Failure, Frame, Lost, Stage
 from .._fork import ForkAware
 from ..errors import Unreachable
 from . import sockets
@@ -131,7 +131,9 @@ class Pipeline(asyncio.Protocol, ForkAware):
     def _flush_soon(self) -> None:
         if self._queue and not self._will_flush:
             self._will_flush = True
-            self._loop.call_soon(self._flush)
+            # A timer runs after the loop's reads, unlike `call_soon`. A write to a node that has
+            # stopped could fail, and the transport would then drop the node's unread last frame.
+            self._loop.call_later(0, self._flush)
 
     def _flush(self) -> None:
         self._will_flush = False
@@ -187,4 +189,6 @@ class Pipeline(asyncio.Protocol, ForkAware):
         if not self.welcome.done():
             self.welcome.set_result(failure)
         for call_id, waiting in list(self._waiting.items()):
-            self._settle(call_id, Lost(failure, Stage.SENT if waiting.is_sent else Stage.UNSENT))
+            stage = Stage.SENT if waiting.is_sent else Stage.UNSENT
+            is_drained = isinstance(failure, Drained)
+            self._settle(call_id, Lost(failure, Stage.CONNECTING if is_drained else stage))

@@ -1,0 +1,117 @@
+"""Names with several addresses, and addresses that change."""
+
+import socket
+import threading
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import pytest
+from fake_node import FakeNode, echo, ignore, refuse
+from secure_node import SecureNode
+from support import PATIENCE, Connect, eventually
+
+import cartwheel_client as cw
+from cartwheel_client._core import names
+from cartwheel_client._core.settings import address
+
+Fake = Callable[..., FakeNode]
+
+NAME = "db.test:7400"
+
+
+class Dns:
+    """A resolver that gives every name the same `addresses`, each with a port of its own."""
+
+    def __init__(self) -> None:
+        self.addresses: list[str] = []
+        self.lookups = 0
+        self.answers = threading.Event()
+        self.answers.set()
+        self._real = socket.getaddrinfo
+
+    def __call__(self, host: str, *rest: Any) -> list[Any]:
+        if host in ("127.0.0.1", "::1"):
+            return self._real(host, *rest)
+        self.lookups += 1
+        assert self.answers.wait(2 * PATIENCE)
+        if not (addresses := self.addresses):
+            raise socket.gaierror("no such name")
+        return [self._real(*address(one), 0, socket.SOCK_STREAM)[0] for one in addresses]
+
+
+@pytest.fixture
+def dns(monkeypatch: pytest.MonkeyPatch) -> Iterator[Dns]:
+    monkeypatch.setattr(socket, "getaddrinfo", dns := Dns())
+    monkeypatch.setattr(names, "_LOOK_EVERY", 0.05)
+    yield dns
+    dns.answers.set()
+
+
+def test_requests_pass_a_frozen_address(connect: Connect, fake: Fake, dns: Dns) -> None:
+    frozen, one, two = fake(hello=ignore), fake(echo), fake(echo)
+    dns.addresses = [frozen.endpoint, one.endpoint, two.endpoint]
+    bucket = connect(NAME, connect_timeout=0.5).bucket("b")
+    eventually(lambda: bucket.get("k") and frozen.connections and one.requests and two.requests)
+
+
+def test_new_addresses_replace_the_old_ones(connect: Connect, fake: Fake, dns: Dns) -> None:
+    old, new = fake(echo), fake(echo)
+    dns.addresses = [old.endpoint]
+    bucket = connect(NAME).bucket("b")
+    bucket.get("k")
+    dns.addresses = [new.endpoint]
+    eventually(lambda: bucket.get("k") and new.requests)
+    eventually(lambda: old.resets)
+
+
+def test_a_request_without_a_live_address_waits_for_a_lookup(
+    connect: Connect, fake: Fake, dns: Dns, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(names, "_LOOK_EVERY", 3600)
+    dns.addresses = ["127.0.0.1:1"]
+    client = connect(NAME)
+    with pytest.raises(cw.Unreachable, match=r"db.test:7400 \(127.0.0.1:1\)"):
+        client.bucket("b").get("k")
+    dns.addresses = [fake(echo).endpoint]
+    client._exchange.names._looked -= names._LOOK_PAUSE
+    client.bucket("b").get("k")
+
+
+@pytest.mark.parametrize("hangs", [False, True])
+def test_a_lookup_that_fails_or_hangs_keeps_the_addresses(
+    connect: Connect, fake: Fake, dns: Dns, hangs: bool
+) -> None:
+    node = fake(echo)
+    dns.addresses = [node.endpoint]
+    bucket = connect(NAME).bucket("b")
+    bucket.get("k")
+    if hangs:
+        dns.answers.clear()
+    dns.addresses, enough = [], dns.lookups + (1 if hangs else 3)
+    eventually(lambda: bucket.get("k") and dns.lookups >= enough)
+    node.requests[-1].connection.shutdown(socket.SHUT_RDWR)
+    assert bucket.get("k").value() == b"k"
+
+
+def test_a_name_that_never_resolves_is_reported(connect: Connect, dns: Dns) -> None:
+    with pytest.raises(cw.Unreachable, match="no such name"):
+        connect(NAME).bucket("b").get("k")
+
+
+def test_one_address_of_each_family_is_one_endpoint(connect: Connect, fake: Fake, dns: Dns) -> None:
+    node = fake(refuse("FixRequest", "UnknownBucket", "b"))
+    dns.addresses = ["[::1]:1", node.endpoint]
+    with pytest.raises(cw.UnknownBucket) as refused:
+        connect(NAME).bucket("b").get("k")
+    endpoints = [attempt.endpoint for attempt in refused.value.attempts]
+    assert endpoints == [f"{NAME} ([::1]:1, {node.endpoint})"]
+
+
+def test_tls_verifies_the_name_at_each_address(
+    connect: Connect, secure_node: SecureNode, dns: Dns
+) -> None:
+    tls = cw.Tls.from_directory(secure_node.directory / "admin")
+    for other in ("127.0.0.1:1", "[::1]:1"):
+        dns.addresses = [secure_node.endpoint, other]
+        with pytest.raises(cw.Unreachable, match=r"mismatch.*'db.test'"):
+            connect(NAME, tls=tls).bucket("default").get("k")
