@@ -11,6 +11,7 @@ use cartwheel::admission::{Activity, Connection};
 use cartwheel::time::Moment;
 use cartwheel_actors::runtime::tls::Accepted;
 use cartwheel_actors::runtime::{Clock, MonotonicClock};
+use hyper::header::{CONNECTION, HeaderValue};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
@@ -28,6 +29,9 @@ pub const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The timeout of the TLS handshake, and then of the head of the first request.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How long an idle connection outlives the listener. A request that a proxy is just sending would be left in doubt.
+const LINGER: Duration = Duration::from_millis(500);
 
 /// The longest head of a request: the longest context in base64, the longest key percent-encoded, and other headers.
 const HEAD_LEN_MAX: usize = 160 * 1024;
@@ -93,10 +97,20 @@ pub async fn serve(
     let socket = Socket::new(stream);
     let served = async {
         let Accepted { stream, security } = match &shared.tls {
-            Some(tls) => timeout(HANDSHAKE_TIMEOUT, tls.accept(Box::new(socket.clone())))
-                .await
-                .ok()?
-                .ok()?,
+            Some(tls) => {
+                let accepted = timeout(HANDSHAKE_TIMEOUT, tls.accept(Box::new(socket.clone())))
+                    .await
+                    .ok()?;
+                accepted
+                    .inspect_err(|error| {
+                        shared
+                            .gateway
+                            .get()
+                            .iter()
+                            .for_each(|gateway| gateway.audit_handshake(address, error))
+                    })
+                    .ok()?
+            }
             None => Accepted::plaintext(Box::new(socket.clone())),
         };
         let peer = Peer {
@@ -107,17 +121,34 @@ pub async fn serve(
         };
         let service = service_fn(|request| async {
             state.set_busy(true);
-            let response = respond(&shared, &peer, request).await;
+            shared.used.store(state.active.load(Relaxed), Relaxed);
+            let mut response = respond(&shared, &peer, request).await;
+            if shared
+                .gateway
+                .get()
+                .is_some_and(|gateway| !gateway.is_serving())
+            {
+                response
+                    .headers_mut()
+                    .insert(CONNECTION, HeaderValue::from_static("close"));
+            }
             state.set_busy(false);
             Ok::<_, Infallible>(response)
         });
         let mut http = http1::Builder::new();
         http.header_read_timeout(None).max_buf_size(HEAD_LEN_MAX);
+        let mut connection = std::pin::pin!(http.serve_connection(TokioIo::new(stream), service));
+        let closing = async {
+            shared.closed.wait().await;
+            sleep(LINGER).await;
+        };
         tokio::select! {
             biased;
-            ended = http.serve_connection(TokioIo::new(stream), service) => ended.ok(),
-            () = state.timed_out() => None,
+            ended = connection.as_mut() => return ended.ok(),
+            () = state.timed_out() => return None,
+            () = closing => connection.as_mut().graceful_shutdown(),
         }
+        connection.await.ok()
     };
     tokio::select! {
         biased;

@@ -105,6 +105,9 @@ async fn dispatch(
         &head.headers,
         (is_api && shared.tls.is_none()).then_some(&shared.hosts),
     )?;
+    if is_api && shared.gateway.get().is_none() {
+        Box::pin(shared.wait_for_start()).await;
+    }
     let gateway = shared.gateway()?;
     let caller = peer.caller(gateway, &head.headers).await?;
     authorize(

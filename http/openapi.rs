@@ -6,6 +6,7 @@ use schemars::generate::SchemaSettings;
 use serde_json::{Value, json};
 
 use crate::problem::{PROBLEM_JSON, Problem};
+use crate::route::{ANY, BINARY};
 use crate::route::{Action, Content, Route};
 
 pub fn document(routes: &[Route]) -> Value {
@@ -16,6 +17,12 @@ pub fn document(routes: &[Route]) -> Value {
     for route in routes.iter().filter(|route| !route.responses.is_empty()) {
         paths[route.path][route.method.as_str().to_lowercase()] = operation(route, &mut schemas);
     }
+    let mut schemas = schemas.take_definitions(true);
+    let variants: Vec<_> = schemas
+        .iter_mut()
+        .flat_map(|(name, schema)| name_variants(name, schema))
+        .collect();
+    schemas.extend(variants);
     json!({
         "openapi": "3.1.0",
         "info": {
@@ -25,7 +32,7 @@ pub fn document(routes: &[Route]) -> Value {
         },
         "paths": paths,
         "components": {
-            "schemas": schemas.take_definitions(true),
+            "schemas": schemas,
             "securitySchemes": { "password": { "type": "http", "scheme": "basic" }, "certificate": { "type": "mutualTLS" } },
         },
     })
@@ -34,6 +41,7 @@ pub fn document(routes: &[Route]) -> Value {
 fn operation(route: &Route, schemas: &mut SchemaGenerator) -> Value {
     let problem = json!({ PROBLEM_JSON: { "schema": schemas.subschema_for::<Problem>() } });
     let mut operation = json!({
+        "operationId": operation_id(route),
         "summary": route.summary,
         "parameters": parameters(route, schemas),
         "responses": { "default": { "description": "An error.", "content": problem } },
@@ -55,6 +63,9 @@ fn operation(route: &Route, schemas: &mut SchemaGenerator) -> Value {
         if let Some(body) = body {
             response["content"] = content(*body, schemas);
         }
+        if route.has_key_headers && (*status < 400 || *status == 404) {
+            response["headers"] = key_headers();
+        }
         if *status >= 400 {
             response["content"][PROBLEM_JSON] = problem[PROBLEM_JSON].clone();
         }
@@ -63,7 +74,92 @@ fn operation(route: &Route, schemas: &mut SchemaGenerator) -> Value {
 }
 
 fn content(Content { media_type, schema }: Content, schemas: &mut SchemaGenerator) -> Value {
-    json!({ media_type: { "schema": schema.map_or(json!({}), |schema| schema(schemas).into()) } })
+    let binary = json!({ "schema": { "type": "string", "format": "binary" } });
+    match media_type {
+        // Generators read the body only of a media type that they know.
+        ANY => json!({ BINARY: binary, ANY: binary }),
+        BINARY => json!({ BINARY: binary }),
+        _ => {
+            json!({ media_type: { "schema": schema.map_or(json!({}), |schema| schema(schemas).into()) } })
+        }
+    }
+}
+
+fn operation_id(route: &Route) -> String {
+    let path = route
+        .path
+        .trim_start_matches("/api/v1")
+        .replace("buckets/{bucket}", "bucket");
+    let derived = || route.method.as_str().to_lowercase() + &path.replace(['/', '-', '.'], "_");
+    route.name.map_or_else(derived, str::to_owned)
+}
+
+fn key_headers() -> Value {
+    let header = |kind, text| json!({ "description": text, "schema": { "type": kind } });
+    json!({
+        "Cartwheel-Context": header("string", "The context for the next write of this key."),
+        "ETag": header("string", "The tag for If-Match and If-None-Match."),
+        "Cartwheel-Time": header("integer", "The cluster time in milliseconds since 1970."),
+        "Cartwheel-Expires-Ms": header("integer", "When the value that was read expires, in milliseconds since 1970."),
+    })
+}
+
+/// Rewrites the `oneOf` of an enum for client generators, which make one class of each `const`, and number the
+/// variants without a title: the variants without fields become one `enum`, and each of the others is returned
+/// as a schema of its own.
+fn name_variants(name: &str, schema: &mut Value) -> Vec<(String, Value)> {
+    let Some(Value::Array(variants)) = schema
+        .as_object_mut()
+        .and_then(|schema| schema.remove("oneOf"))
+    else {
+        return Vec::new();
+    };
+    let (mut words, mut texts, mut others) = (
+        Vec::new(),
+        Vec::from_iter(schema["description"].as_str().map(str::to_owned)),
+        Vec::new(),
+    );
+    for mut variant in variants {
+        if let Some(word) = variant.get("const") {
+            texts.extend(
+                word.as_str()
+                    .zip(variant["description"].as_str())
+                    .map(|(word, text)| format!("`{word}`: {text}")),
+            );
+            words.push(word.clone());
+        } else if let Some(Value::Array(more)) = variant.get("enum") {
+            words.extend(more.iter().cloned());
+        } else {
+            if let Some(field) = variant["required"][0]
+                .as_str()
+                .filter(|field| field.is_ascii() && !field.is_empty())
+            {
+                variant["title"] =
+                    format!("{name}{}{}", field[..1].to_uppercase(), &field[1..]).into();
+            }
+            others.push(variant);
+        }
+    }
+    if !texts.is_empty() {
+        schema["description"] = texts.join("\n\n").into();
+    }
+    if others.is_empty() {
+        (schema["type"], schema["enum"]) = ("string".into(), words.into());
+        return Vec::new();
+    }
+    others.extend(
+        (!words.is_empty())
+            .then(|| json!({ "title": format!("{name}Name"), "type": "string", "enum": words })),
+    );
+    let mut named = Vec::new();
+    for variant in &mut others {
+        if let Some(title) = variant["title"].as_str().map(str::to_owned) {
+            let reference = json!({ "$ref": format!("#/components/schemas/{title}") });
+            named.push((title, std::mem::replace(variant, reference)));
+        }
+    }
+    schema["oneOf"] = others.into();
+    named
 }
 
 fn parameters(route: &Route, schemas: &mut SchemaGenerator) -> Vec<Value> {

@@ -14,7 +14,16 @@ pub type Handler = for<'a> fn(Call<'a>) -> LocalBoxFuture<'a, Result<Response, P
 
 pub type SchemaOf = fn(&mut SchemaGenerator) -> Schema;
 
+pub const BINARY: &str = "application/octet-stream";
+
+/// The media type of a value, which its writer has chosen.
+pub const ANY: &str = "*/*";
+
 pub struct Route {
+    /// The name of the method in generated clients; by default it is made from method and path.
+    pub name: Option<&'static str>,
+    /// Whether responses have the headers of a key, such as its context.
+    pub has_key_headers: bool,
     pub method: Method,
     /// The path, with `{bucket}` for one segment and `{key}` for the rest.
     pub path: &'static str,
@@ -62,6 +71,8 @@ impl Content {
 impl Route {
     pub fn new(method: Method, path: &'static str, summary: &'static str, action: Action) -> Self {
         Self {
+            name: None,
+            has_key_headers: false,
             method,
             path,
             around_bucket: path.split_once("{bucket}"),
@@ -71,6 +82,20 @@ impl Route {
             headers: Vec::new(),
             body: None,
             responses: Vec::new(),
+        }
+    }
+
+    pub fn named(self, name: &'static str) -> Self {
+        Self {
+            name: Some(name),
+            ..self
+        }
+    }
+
+    pub fn with_key_headers(self) -> Self {
+        Self {
+            has_key_headers: true,
+            ..self
         }
     }
 

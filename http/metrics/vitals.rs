@@ -103,6 +103,12 @@ impl NodePage<'_> {
             "1 while a restore is unfinished, and requests for data are refused.",
             vitals.is_restoring,
         );
+        let help = "When the last complete backup of the cluster has ended; zero before the first.";
+        self.gauge(
+            "last_backup_timestamp_seconds",
+            help,
+            vitals.last_backup_ms as f64 / 1000.0,
+        );
         let help = "Anti-entropy has proven that the node has every write that the other owners had this long ago.";
         self.gauge(
             "repair_proof_age_seconds",

@@ -1,22 +1,24 @@
-//! The headers of a conditional write. An entity tag is a context in quotes.
+//! The conditions of a write, and the context that it replaces.
 
-use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
-use cartwheel::message::client::Condition;
-use hyper::Method;
+use cartwheel::message::client::{Condition, Get, Got, QuorumOptions, RequestError};
+use hyper::{Method, StatusCode};
 
-use super::options::{context_of, decoded};
+use super::contexts::{CONTEXT, GivenContext, ReadContext, TAG_LEN_MAX, original_tag};
+use super::keys::{IF_NONE_MATCH, fetch};
+use super::options::KeyQuery;
+use super::timeout::Timeout;
 use crate::call::Call;
 use crate::problem::Problem;
 use crate::route::Route;
 
+pub const IDEMPOTENCY_KEY: &str = "idempotency-key";
 pub const IF_MATCH: &str = "if-match";
-pub const IF_NONE_MATCH: &str = "if-none-match";
 
 /// Adds the conditions to the description of a put or a delete.
 pub fn described(route: Route) -> Route {
     let route = route
-        .header(IF_MATCH, "The ETag of an earlier response: write only if the key is unchanged since.")
+        .header(IF_MATCH, "The ETag of an earlier response: write only if the key is unchanged since. Or `*`: replace the values that the key has, and fail if it has none.")
         .responds(412, "The condition does not hold. A condition is no lock: across a network partition two writes may win.", None);
     match route.method == Method::PUT {
         true => route.header(IF_NONE_MATCH, "`*`: write only if the key has no value."),
@@ -25,32 +27,94 @@ pub fn described(route: Route) -> Route {
 }
 
 /// The condition of a put or a delete, and its context.
-pub fn condition_and_context(call: &Call<'_>) -> Result<(Option<Condition>, Bytes), Problem> {
-    let context = context_of(call)?;
-    match (call.header(IF_MATCH)?, call.header(IF_NONE_MATCH)?) {
-        (None, None) => Ok((None, context)),
-        (None, Some("*")) if call.head.method == Method::PUT => {
-            Ok((Some(Condition::Absent), context))
+pub async fn condition_and_context(
+    call: &Call<'_>,
+    query: &KeyQuery,
+    timeout: &mut Timeout,
+) -> Result<(Option<Condition>, Bytes), Problem> {
+    let given = GivenContext::of(call)?;
+    let (condition, given) = match (call.header(IF_MATCH)?, call.header(IF_NONE_MATCH)?) {
+        (None, None) => (None, given),
+        (None, Some("*")) if call.head.method == Method::PUT => (Some(Condition::Absent), given),
+        (Some("*"), None)
+            if call.header(CONTEXT)?.is_none() && call.header(IDEMPOTENCY_KEY)?.is_some() =>
+        {
+            return Err(Problem::bad_request(
+                "`If-Match: *` without a context has no Idempotency-Key, since each attempt replaces the values that it finds: send the ETag of a read instead",
+            ));
         }
-        (Some(tag), None) => {
-            let tagged = context_in(tag)?;
-            if !context.is_empty() && context != tagged {
-                return Err(Problem::bad_request(
-                    "If-Match and Cartwheel-Context differ: send If-Match alone",
-                ));
+        (Some("*"), None) => {
+            let got = read(call, query, timeout).await?;
+            if got.values.is_empty() {
+                return Err(RequestError::ConditionFailed { exists: false }.into());
             }
-            Ok((Some(Condition::Unchanged), tagged))
+            (
+                None,
+                if call.header(CONTEXT)?.is_some() {
+                    given
+                } else {
+                    GivenContext::Whole(got.context)
+                },
+            )
         }
-        _ => Err(Problem::bad_request(
-            "If-None-Match must be `*`, on a PUT without If-Match",
-        )),
+        (Some(tag), None) => (Some(Condition::Unchanged), context_in(tag, &given)?),
+        _ => {
+            return Err(Problem::bad_request(
+                "If-None-Match must be `*`, on a PUT without If-Match",
+            ));
+        }
+    };
+    match given {
+        GivenContext::Whole(context) => Ok((condition, context)),
+        GivenContext::Digest(given) => match read(call, query, timeout).await? {
+            got if ReadContext::new(call, &query.key(call)?, &got.context).digest() == given => {
+                Ok((condition, got.context))
+            }
+            got if condition.is_some() => Err(RequestError::ConditionFailed {
+                exists: !got.values.is_empty(),
+            }
+            .into()),
+            _ => Err(Problem::new(
+                StatusCode::CONFLICT,
+                "ContextOutdated",
+                "Cartwheel-Context is the digest of a long context, and the key has changed since: read the key again, or replace all its values with `If-Match: *` and no context",
+            )),
+        },
     }
 }
 
-fn context_in(tag: &str) -> Result<Bytes, Problem> {
-    let text = tag.strip_prefix('"').and_then(|tag| tag.strip_suffix('"'));
+fn context_in(tag: &str, header: &GivenContext) -> Result<GivenContext, Problem> {
+    let text = original_tag(tag).and_then(|tag| tag.split('.').next());
     let text = text.ok_or_else(|| {
-        Problem::bad_request("If-Match must be one ETag of an earlier response, with its quotes")
+        Problem::bad_request(
+            "If-Match must be `*`, or one ETag of an earlier response with its quotes",
+        )
     })?;
-    decoded(&BASE64_STANDARD, text.as_bytes(), "If-Match")
+    let tagged = GivenContext::parse(text, "If-Match")?;
+    match header {
+        // The two headers of one response differ if the context is long.
+        GivenContext::Whole(context)
+            if (1..=TAG_LEN_MAX).contains(&context.len()) && *header != tagged =>
+        {
+            Err(Problem::bad_request(
+                "If-Match and Cartwheel-Context differ: send If-Match alone",
+            ))
+        }
+        _ => Ok(tagged),
+    }
+}
+
+async fn read(call: &Call<'_>, query: &KeyQuery, timeout: &mut Timeout) -> Result<Got, Problem> {
+    let options = QuorumOptions {
+        strict: true,
+        ..query.options().for_read()
+    };
+    let get = Get {
+        bucket: call.bucket.clone(),
+        key: query.key(call)?,
+        context: Bytes::new(),
+        options,
+        element: None,
+    };
+    Ok(timeout.spend(|ms| fetch(call, get, ms)).await?.0)
 }

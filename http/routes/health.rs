@@ -29,7 +29,8 @@ pub fn routes() -> Vec<Route> {
             "Whether this node serves, with or without a quorum",
             Action::Open(ready),
         )
-        .responds(200, "The node serves.", Content::of(TEXT)),
+        .responds(200, "The node serves.", Content::of(TEXT))
+        .responds(503, "The node is starting, stopping or blocked.", None),
         get(
             "/health/cluster",
             "The verdict of `cartwheel health`",
@@ -70,14 +71,16 @@ pub fn routes() -> Vec<Route> {
 }
 
 fn ready(shared: &Shared, _: &[u8]) -> Result<Response, Problem> {
-    match shared.gateway()?.shards_run() {
-        true => Ok(response(StatusCode::OK, TEXT, "ready\n")),
-        false => Err(RequestError::NotServing {
-            node: shared.node,
-            cause: "a shard is blocked".to_owned(),
-        }
-        .into()),
+    let cause = match shared.gateway()? {
+        gateway if !gateway.is_serving() => "it is stopping",
+        gateway if !gateway.shards_run() => "a shard is blocked",
+        _ => return Ok(response(StatusCode::OK, TEXT, "ready\n")),
+    };
+    Err(RequestError::NotServing {
+        node: shared.node,
+        cause: cause.to_owned(),
     }
+    .into())
 }
 
 async fn scrape(call: Call<'_>) -> Result<Response, Problem> {
@@ -117,6 +120,7 @@ async fn judge<T>(
     let statuses: Vec<_> = replies
         .iter()
         .filter_map(|member| member.reply.clone())
+        .filter(|status| status.is_serving)
         .collect();
     let (cluster, ring) = (call.ask(&Cluster {}).await?, call.ask(&Ring {}).await?);
     let buckets: Vec<_> = call

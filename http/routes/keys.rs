@@ -1,18 +1,24 @@
 //! Reads of the key-value API.
 
+use bytes::Bytes;
 use cartwheel::bucket::ValueType;
 use cartwheel::coordination::KeyRequest;
 use cartwheel::message::Message;
 use cartwheel::message::client::{Get, Got, Locate, Located, QuorumOptions, RequestError, Sibling};
+use cartwheel::quorum::QuorumKind;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Method, StatusCode};
 
-use super::options::{CONTEXT, KeyQuery, context_of, with_context};
+use super::contexts::{CONTEXT, GivenContext, ReadContext, original_tag};
+use super::options::KeyQuery;
 use super::values::{Elements, Values};
 use crate::body::{JSON, Response, response};
 use crate::call::Call;
 use crate::problem::Problem;
+use crate::route::ANY;
 use crate::route::{Action, Content, Route};
+
+pub const IF_NONE_MATCH: &str = "if-none-match";
 
 pub const KEY_PATH: &str = "/v1/buckets/{bucket}/keys/{key}";
 
@@ -25,11 +31,13 @@ pub fn routes() -> Vec<Route> {
             Box::pin(read(call))
         })
         .query::<KeyQuery>()
-        .header(CONTEXT, "A context whose writes the read must see.")
+        .named("get_key").with_key_headers().header(CONTEXT, "A context whose writes the read must see.")
+ .header(IF_NONE_MATCH, "The ETag of an earlier read: answer 304 if the key is unchanged since.")
+ .responds(304, "The key is unchanged.", None)
         .responds(
             200,
             "The value with its content type, and the headers Cartwheel-Context, ETag and, if it expires, Cartwheel-Expires-Ms. In JSON, a set is {\"elements\": [...], \"context\": ...}, and a counter is a number.",
-            Content::of("*/*"),
+            Content::of(ANY),
         )
         .responds(
             300,
@@ -48,7 +56,7 @@ pub fn routes() -> Vec<Route> {
             |call| Box::pin(explain(call)),
         )
         .query::<KeyQuery>()
-        .replies::<Values>(),
+        .replies::<Values>().named("explain_key"),
         get(
             "/api/v1/buckets/{bucket}/owners/{key}",
             "The partition and owners of a key",
@@ -56,21 +64,33 @@ pub fn routes() -> Vec<Route> {
             |call| Box::pin(locate(call)),
         )
         .query::<KeyQuery>()
-        .replies::<Located>(),
+        .replies::<Located>().named("locate_key"),
     ]
 }
 
 /// Reads the key of the path: see [`fetch`].
-async fn get(call: &Call<'_>, explain: bool) -> Result<(Got, bool), Problem> {
-    let query: KeyQuery = call.query()?;
+async fn get(call: &Call<'_>, query: &KeyQuery, explain: bool) -> Result<(Got, bool), Problem> {
     let options = QuorumOptions {
         explain,
         ..query.options().for_read()
     };
+    let (context, options) = match GivenContext::of(call)? {
+        GivenContext::Whole(context) => (context, options),
+        // Without the context, only a strict read of a majority sees what an earlier read has shown.
+        GivenContext::Digest(_) if options.r == QuorumKind::All => (Bytes::new(), options),
+        GivenContext::Digest(_) => (
+            Bytes::new(),
+            QuorumOptions {
+                r: QuorumKind::Quorum,
+                strict: true,
+                ..options
+            },
+        ),
+    };
     let get = Get {
         bucket: call.bucket.clone(),
         key: query.key(call)?,
-        context: context_of(call)?,
+        context,
         options,
         element: None,
     };
@@ -101,12 +121,16 @@ pub async fn fetch(call: &Call<'_>, get: Get, timeout_ms: u32) -> Result<(Got, b
 }
 
 async fn read(call: Call<'_>) -> Result<Response, Problem> {
+    let query: KeyQuery = call.query()?;
     let (
         Got {
             values, context, ..
         },
         has_more,
-    ) = get(&call, false).await?;
+    ) = get(&call, &query, false).await?;
+    let headers = ReadContext::new(&call, &query.key(&call)?, &context);
+    let tag = (!values.is_empty()).then(|| headers.tag(values.len()));
+    let is_known = tag.as_ref().is_some_and(|tag| is_known(&call, tag));
     let value_type = call.gateway.bucket(&call.bucket, 0).await?.value_type;
     let expires_ms = values
         .first()
@@ -115,6 +139,11 @@ async fn read(call: Call<'_>) -> Result<Response, Problem> {
     let mut response = match &values[..] {
         [] => {
             Problem::new(StatusCode::NOT_FOUND, "NotFound", "the key has no value").into_response()
+        }
+        _ if is_known => {
+            let mut response = Response::default();
+            *response.status_mut() = StatusCode::NOT_MODIFIED;
+            response
         }
         elements if value_type == ValueType::Set && !has_more => {
             call.ok(&Elements::new(elements, &context))?
@@ -151,7 +180,20 @@ async fn read(call: Call<'_>) -> Result<Response, Problem> {
             .headers_mut()
             .insert("cartwheel-expires-ms", expires_ms.into());
     }
-    Ok(with_context(response, &context))
+    Ok(headers.add_to(response, tag.as_deref()))
+}
+
+/// Whether `If-None-Match` has this entity tag, by the weak comparison of RFC 9110.
+fn is_known(call: &Call<'_>, tag: &str) -> bool {
+    let lists = call
+        .head
+        .headers
+        .get_all(IF_NONE_MATCH)
+        .into_iter()
+        .filter_map(|list| list.to_str().ok());
+    lists
+        .flat_map(|list| list.split(','))
+        .any(|given| given == "*" || original_tag(given) == Some(tag))
 }
 
 async fn explain(call: Call<'_>) -> Result<Response, Problem> {
@@ -163,7 +205,7 @@ async fn explain(call: Call<'_>) -> Result<Response, Problem> {
             ..
         },
         _,
-    ) = get(&call, true).await?;
+    ) = get(&call, &call.query()?, true).await?;
     call.ok(&Values::new(values, &context, explain))
 }
 

@@ -75,7 +75,12 @@ pub fn routes() -> Vec<Route> {
         "List keys",
         action,
     );
-    vec![route.query::<ListQuery>().replies::<Page>()]
+    vec![
+        route
+            .query::<ListQuery>()
+            .replies::<Page>()
+            .named("list_keys"),
+    ]
 }
 
 impl ListQuery {

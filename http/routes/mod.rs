@@ -4,6 +4,7 @@ mod admin;
 mod buckets;
 mod conditions;
 mod console;
+mod contexts;
 #[cfg(feature = "fuzzing")]
 pub mod fuzzing;
 mod health;

@@ -1,11 +1,11 @@
 //! The query parameters and headers of the key-value API.
 
-use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD, Engine};
+use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use bytes::Bytes;
 use cartwheel::message::client::QuorumOptions;
 use cartwheel::quorum::QuorumKind;
 use cartwheel::time::WallTime;
-use hyper::header::{ETAG, HeaderName, HeaderValue};
+use hyper::header::HeaderName;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -14,13 +14,10 @@ use crate::call::Call;
 use crate::problem::Problem;
 use crate::ttl::Ttl;
 
-pub const CONTEXT: &str = "cartwheel-context";
-
 /// The cluster time in milliseconds since 1970: of a response, or the client's timestamp of a write.
 pub const TIME: &str = "cartwheel-time";
 
 // A name that is given as text is parsed and copied for each response.
-static CONTEXT_NAME: HeaderName = HeaderName::from_static(CONTEXT);
 static TIME_NAME: HeaderName = HeaderName::from_static(TIME);
 
 #[derive(Default, Deserialize, JsonSchema)]
@@ -95,32 +92,6 @@ pub fn decoded(engine: &impl Engine, text: &[u8], name: &str) -> Result<Bytes, P
         .decode(text)
         .map_err(|error| Problem::bad_request(format!("{name} is not valid base64: {error}")))?;
     Ok(bytes.into())
-}
-
-/// The context of a request; empty if it has none.
-pub fn context_of(call: &Call<'_>) -> Result<Bytes, Problem> {
-    decoded(
-        &BASE64_STANDARD,
-        call.header(CONTEXT)?.unwrap_or_default().as_bytes(),
-        "Cartwheel-Context",
-    )
-}
-
-pub fn with_context(mut response: Response, context: &[u8]) -> Response {
-    let mut tag = String::with_capacity(context.len().div_ceil(3) * 4 + 2);
-    tag.push('"');
-    BASE64_STANDARD.encode_string(context, &mut tag);
-    tag.push('"');
-    let tag = Bytes::from(tag);
-    if let Ok(text) = HeaderValue::from_maybe_shared(tag.slice(1..tag.len() - 1)) {
-        response.headers_mut().insert(CONTEXT_NAME.clone(), text);
-    }
-    if let Ok(tag) = HeaderValue::from_maybe_shared(tag)
-        && !response.status().is_client_error()
-    {
-        response.headers_mut().insert(ETAG, tag);
-    }
-    response
 }
 
 /// The timestamp that the client has given to a write.

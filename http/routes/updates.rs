@@ -11,14 +11,16 @@ use hyper::header::RETRY_AFTER;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use super::conditions::{IF_MATCH, IF_NONE_MATCH};
+use super::conditions::IDEMPOTENCY_KEY;
+use super::conditions::IF_MATCH;
+use super::contexts::acknowledged;
+use super::keys::IF_NONE_MATCH;
 use super::keys::KEY_PATH;
 use super::keys::fetch;
 use super::options::KeyQuery;
 use super::timeout::Timeout;
 use super::values::JsonKey;
-use super::writes::acknowledged;
-use super::writes::{IDEMPOTENCY_KEY, check_headers, given_id, issue, write};
+use super::writes::{check_headers, given_id, issue, write};
 use crate::body::Response;
 use crate::call::Call;
 use crate::problem::Problem;
@@ -42,7 +44,7 @@ pub fn routes() -> Vec<Route> {
         .query::<KeyQuery>()
         .header(IDEMPOTENCY_KEY, "A unique text: requests with the same text, key and operation are one write. An increment has none.")
         .body(Content::json::<Operation>())
-        .responds(204, "Acknowledged.", None);
+        .responds(204, "Acknowledged.", None).with_key_headers().named("update_key");
     vec![route]
 }
 
@@ -118,7 +120,7 @@ async fn remove(
     let issued = Some(issue(call)?);
     let (got, _) = timeout.spend(|ms| fetch(call, get, ms)).await?;
     if got.values.is_empty() && request.is_none() {
-        return Ok(acknowledged(&got.context));
+        return Ok(acknowledged(call, &key, &got.context));
     }
     let delete = Delete {
         bucket,

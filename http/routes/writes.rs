@@ -12,16 +12,17 @@ use cartwheel_wire::version::{Attributes, ConflictRule, Issued, RequestId, Stamp
 use hyper::{Method, StatusCode};
 use xxhash_rust::xxh3::xxh3_128_with_seed;
 
+use super::conditions::IDEMPOTENCY_KEY;
 use super::conditions::{condition_and_context, described};
+use super::contexts::{CONTEXT, acknowledged};
 use super::keys::KEY_PATH;
-use super::options::{CONTEXT, KeyQuery, TIME, time_of, with_context};
+use super::options::{KeyQuery, TIME, time_of};
 use super::timeout::Timeout;
 use crate::body::Response;
 use crate::call::Call;
 use crate::problem::Problem;
+use crate::route::BINARY;
 use crate::route::{Action, Content, Route};
-
-pub const IDEMPOTENCY_KEY: &str = "idempotency-key";
 
 pub fn routes() -> Vec<Route> {
     let write = |method, summary, action| {
@@ -41,7 +42,7 @@ pub fn routes() -> Vec<Route> {
                 204,
                 "Acknowledged; the header Cartwheel-Context covers the write.",
                 None,
-            )
+            ).with_key_headers()
     };
     vec![
         write(
@@ -49,12 +50,14 @@ pub fn routes() -> Vec<Route> {
             "Write a value; without a context it becomes a sibling",
             Action::Guarded(Put::KIND, |call| Box::pin(put(call))),
         )
-        .body(Content::of("application/octet-stream")),
+        .body(Content::of(BINARY))
+        .named("put_key"),
         write(
             Method::DELETE,
             "Delete the values that a context covers",
             Action::Guarded(Delete::KIND, |call| Box::pin(delete(call))),
-        ),
+        )
+        .named("delete_key"),
     ]
 }
 
@@ -67,8 +70,8 @@ async fn put(mut call: Call<'_>) -> Result<Response, Problem> {
             metadata: Vec::new(),
         })
     };
-    let (condition, context) = condition_and_context(&call)?;
     let mut timeout = Timeout::new(query.timeout_ms, call.gateway.default_timeout());
+    let (condition, context) = condition_and_context(&call, &query, &mut timeout).await?;
     check_time(&call, condition, &mut timeout).await?;
     let mut put = Put {
         bucket: call.bucket.clone(),
@@ -92,8 +95,8 @@ async fn put(mut call: Call<'_>) -> Result<Response, Problem> {
 async fn delete(call: Call<'_>) -> Result<Response, Problem> {
     check_headers(&call)?;
     let query: KeyQuery = call.query()?;
-    let (condition, context) = condition_and_context(&call)?;
     let mut timeout = Timeout::new(query.timeout_ms, call.gateway.default_timeout());
+    let (condition, context) = condition_and_context(&call, &query, &mut timeout).await?;
     check_time(&call, condition, &mut timeout).await?;
     let mut delete = Delete {
         bucket: call.bucket.clone(),
@@ -199,13 +202,7 @@ pub async fn write(
         _ => reply.into_put().map(|done| done.context),
     };
     let context = context.map_err(|error| Problem::from(RequestError::bad_reply(error)))?;
-    Ok(acknowledged(&context))
-}
-
-pub fn acknowledged(context: &[u8]) -> Response {
-    let mut response = Response::default();
-    *response.status_mut() = StatusCode::NO_CONTENT;
-    with_context(response, context)
+    Ok(acknowledged(call, request.key(), &context))
 }
 
 /// Sends one round of a write, unless the client has left: the client may have written a later value since.

@@ -12,7 +12,7 @@ from cartwheel_client.testing import LocalCluster
 
 
 def test_the_api_keeps_to_its_document(tmp_path: Path) -> None:
-    with LocalCluster(tmp_path / "cluster", nodes=1) as cluster:
+    with LocalCluster(tmp_path / "cluster", nodes=1, settings={"listen.drain_ms": 0}) as cluster:
         cluster.create_bucket("updated")
         command = [
             str(Path(sys.executable).with_name("schemathesis")),

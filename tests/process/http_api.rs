@@ -93,7 +93,7 @@ async fn errors_are_problem_documents_and_the_last_writer_wins() {
         (&format!("{get}?quorum=1"), "Accept: */*", "400 BadRequest"),
         (&put, "Cartwheel-Context: AAAA", "400 BadContext"),
         (&put, "Content-Length: 99999999", "413 BodyTooLarge"),
-        (&put, "If-Match: *", "400 BadRequest"),
+        (&put, "If-Match: unquoted", "400 BadRequest"),
         (&put, "Origin: http://other.test", "403 ForeignOrigin"),
         (&get, "Sec-Fetch-Site: same-site", "403 ForeignOrigin"),
         (&get, "Host: other.test", "403 ForeignHost"),
