@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use cartwheel::message::client::RequestError;
+use cartwheel_backup::BackupError;
 use serde_json::json;
 
 use crate::advice;
@@ -34,6 +35,10 @@ pub enum Failure {
     Tls(#[from] cartwheel_client::TlsError),
     #[error("can't make the certificate: {0}")]
     Certificate(#[from] rcgen::Error),
+    #[error(
+        "no node would accept the new certificate ({0}), so nothing was written: the CA's name may repeat a part, such as DC, or the CA may have constraints. Sign with openssl, as in docs/SECURITY.md"
+    )]
+    Unverifiable(cartwheel_client::rustls::Error),
     /// A request that changes nothing failed.
     #[error("{0}")]
     Request(#[from] cartwheel_client::Error),
@@ -72,7 +77,7 @@ pub enum Failure {
     #[error("all nodes have ended")]
     AllEnded,
     #[error(transparent)]
-    Backup(#[from] crate::backup::BackupError),
+    Backup(BackupError),
     /// Standard output is closed or broken.
     #[error("can't write to standard output: {0}")]
     Output(#[from] io::Error),
@@ -191,6 +196,15 @@ impl Failure {
             (_, None) => output::note(&format!("cartwheel: {message}")),
         }
         ExitCode::from(kind.code())
+    }
+}
+
+impl From<BackupError> for Failure {
+    fn from(error: BackupError) -> Self {
+        match error {
+            BackupError::Request(error) => Self::Request(*error),
+            error => Self::Backup(error),
+        }
     }
 }
 

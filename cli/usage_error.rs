@@ -15,10 +15,6 @@ pub enum UsageError {
         "no password: type it on a terminal, give it as a line on standard input, or pass --certificate"
     )]
     NoNewPassword,
-    #[error(
-        "{word:?} is neither `list`, `verify` or `prune`, nor a directory; for a new directory write ./{word}"
-    )]
-    BackupWord { word: String },
     #[error("the two passwords differ")]
     PasswordsDiffer,
     #[error(

@@ -14,7 +14,8 @@ def measure(cluster: Cluster, data: Data, command: str, target: Path, limit: flo
     for node in cluster.nodes.values():
         node.reset_peak_memory()
     began, cpu_before = time.monotonic(), cluster.cpu_seconds()
-    with cluster.spawn(command, command, target) as process:
+    words = ["backup", "create"] if command == "backup" else [command]
+    with cluster.spawn(command, *words, target) as process:
         own_cpu, own_memory = process.finish(limit)
     return Result(
         data.size,

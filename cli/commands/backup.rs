@@ -1,34 +1,85 @@
 //! `cartwheel backup`.
 
 use std::num::NonZeroU64;
-use std::path::Path;
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use bytesize::ByteSize;
-use clap::{Args, Subcommand};
+use cartwheel_backup::{
+    BackupError, BackupOptions, PruneOptions, Pruned, Repository, Summary, Totals,
+};
+use clap::{Args, Subcommand, ValueHint};
 use serde::Serialize;
 
 use crate::arguments::Target;
-use crate::backup::{self, BackupError, BackupOptions, Repository, Summary, Totals};
+use crate::backup::{self, Location};
 use crate::failure::Failure;
 use crate::failure_kind::FailureKind;
 use crate::output::{self, Format};
-use crate::usage_error::UsageError;
 use crate::{connection, whole_number};
 
-/// Back up a running cluster to a directory or an S3 bucket; verify, list and prune backups
+/// Back up a running cluster to a directory or an S3 bucket; verify, list and delete backups
 ///
-/// A backup has all buckets and users, and every write and delete that was acknowledged before its start. It copies
-/// only the key ranges that have changed since the last backup in TARGET, and continues an interrupted backup. For S3,
-/// set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and, for other providers, AWS_ENDPOINT.
+/// For S3, set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and, for other providers, AWS_ENDPOINT.
 #[derive(Debug, Args)]
-#[command(subcommand_negates_reqs = true)]
 pub struct Backup {
     #[command(subcommand)]
-    command: Option<Command>,
-    /// A directory, or s3://BUCKET/PREFIX
-    #[arg(required = true, value_name = "TARGET")]
-    location: Option<String>,
+    command: Command,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    Create(Create),
+    /// List the backups, the newest first
+    List {
+        #[command(flatten)]
+        location: Location,
+    },
+    /// Read every file of a backup, and mark damaged files so that the next backup replaces them
+    Verify {
+        #[command(flatten)]
+        location: Location,
+        /// The id or number of the backup [default: the newest finished one]
+        #[arg(long, value_name = "ID")]
+        backup: Option<String>,
+    },
+    /// Delete old backups, and the files that no remaining backup uses
+    Prune {
+        #[command(flatten)]
+        location: Location,
+        /// The number of complete backups to keep
+        #[arg(long, value_name = "NUMBER", value_parser = whole_number::between::<u32>(1, u32::MAX.into()))]
+        keep: u32,
+        /// Check only the file sizes of the newest complete backup, and not its checksums
+        #[arg(long)]
+        no_verify: bool,
+        /// Name the backups that would be deleted, and delete nothing
+        #[arg(long)]
+        dry_run: bool,
+    },
+    /// Delete one backup, and the files that no other backup uses
+    Delete {
+        #[command(flatten)]
+        location: Location,
+        /// The id or number of the backup
+        id: String,
+    },
+    /// Write a new key file for encrypted backups
+    Key {
+        /// The file, which must not exist
+        #[arg(value_hint = ValueHint::FilePath)]
+        file: PathBuf,
+    },
+}
+
+/// Back up a running cluster
+///
+/// A backup has all buckets and users, and every write and delete that was acknowledged before its start. It copies
+/// only the key ranges that have changed since the last backup in TARGET, and continues an interrupted backup.
+#[derive(Debug, Args)]
+struct Create {
+    #[command(flatten)]
+    location: Location,
     /// Limit the bytes per second, such as 50MB
     #[arg(long, value_parser = backup::rate)]
     rate: Option<NonZeroU64>,
@@ -41,34 +92,6 @@ pub struct Backup {
     /// Timeout of the hinted handoff and repair that precede the backup
     #[arg(long, value_name = "SECONDS", default_value_t = 3600, value_parser = whole_number::from::<u64>(1))]
     prepare_timeout: u64,
-}
-
-#[derive(Debug, Subcommand)]
-enum Command {
-    /// Read every file of a backup, and compare it with its checksum
-    Verify {
-        /// A directory, or s3://BUCKET/PREFIX
-        target: String,
-        /// The id of the backup [default: the newest finished one]
-        #[arg(long, value_name = "ID")]
-        backup: Option<String>,
-    },
-    /// List the backups, the newest first
-    List {
-        /// A directory, or s3://BUCKET/PREFIX
-        target: String,
-    },
-    /// Delete old backups, and the files that no remaining backup uses
-    Prune {
-        /// A directory, or s3://BUCKET/PREFIX
-        target: String,
-        /// The number of complete backups to keep
-        #[arg(long, value_name = "NUMBER", value_parser = whole_number::between::<u32>(1, u32::MAX.into()))]
-        keep: u32,
-        /// Check only the file sizes of the newest complete backup, and not its checksums
-        #[arg(long)]
-        no_verify: bool,
-    },
 }
 
 /// The outcome of a backup or a restore.
@@ -116,49 +139,82 @@ impl Report {
 impl Backup {
     pub fn run(self, target: &Target, format: Option<Format>) -> Result<(), Failure> {
         connection::block_on(async {
-            match &self.command {
-                None => self.create(target, format).await,
-                Some(Command::Verify { target, backup }) => {
-                    verify(target, backup.as_deref(), format).await
+            match self.command {
+                Command::Create(create) => create.run(target, format).await,
+                Command::List { location } => list(&location.open(false)?, format).await,
+                Command::Verify { location, backup } => {
+                    verify(&location.open(false)?, backup.as_deref(), format).await
                 }
-                Some(Command::List { target }) => list(target, format).await,
-                Some(Command::Prune {
-                    target,
+                Command::Prune {
+                    location,
                     keep,
                     no_verify,
-                }) => prune(target, *keep, !no_verify, format).await,
+                    dry_run,
+                } => {
+                    let options = PruneOptions {
+                        keep,
+                        verifies: !no_verify,
+                        is_dry_run: dry_run,
+                    };
+                    show_pruned(
+                        &cartwheel_backup::prune(&location.open(false)?, options).await?,
+                        dry_run,
+                        format,
+                    )
+                }
+                Command::Delete { location, id } => show_pruned(
+                    &cartwheel_backup::delete(&location.open(false)?, &id).await?,
+                    false,
+                    format,
+                ),
+                Command::Key { file } => create_key(file, format),
             }
         })
     }
+}
 
-    async fn create(&self, target: &Target, format: Option<Format>) -> Result<(), Failure> {
-        let location = self.location.as_deref().unwrap_or_default();
-        if !location.contains('/') && !Path::new(location).is_dir() {
-            return Err(UsageError::BackupWord {
-                word: location.to_owned(),
-            }
-            .into());
-        }
-        let repository = Repository::open(location)?;
+impl Create {
+    async fn run(self, target: &Target, format: Option<Format>) -> Result<(), Failure> {
+        let (repository, began) = (self.location.open(true)?, Instant::now());
         let options = BackupOptions {
             rate: self.rate,
             is_full: self.full,
             is_best_effort: self.best_effort,
             prepare_timeout: Duration::from_secs(self.prepare_timeout),
         };
-        let began = Instant::now();
-        let (summary, totals) = backup::create(target, &repository, &options).await?;
-        let report = Report::new(summary, totals, began);
-        Ok(output::show(format, &report, |report| {
-            report.as_text("copied")
-        })?)
+        let (manifest, totals) = backup::on_cluster(target, async |cluster| {
+            cartwheel_backup::create(cluster, &repository, &options).await
+        })
+        .await?;
+        Ok(output::show(
+            format,
+            &Report::new(manifest.summary(), totals, began),
+            |report| report.as_text("copied"),
+        )?)
     }
 }
 
-async fn verify(location: &str, id: Option<&str>, format: Option<Format>) -> Result<(), Failure> {
-    let repository = Repository::open(location)?;
+fn create_key(path: PathBuf, format: Option<Format>) -> Result<(), Failure> {
+    let file = path.display().to_string();
+    backup::create_key(&path).map_err(|cause| Failure::File {
+        action: "create",
+        path,
+        cause,
+    })?;
+    Ok(output::show(format, &file, |file| {
+        output::wrapped(&format!(
+            "The key is in {file}. Keep a copy away from the cluster and its backups: without the key, no backup can be restored."
+        ))
+    })?)
+}
+
+async fn verify(
+    repository: &Repository,
+    id: Option<&str>,
+    format: Option<Format>,
+) -> Result<(), Failure> {
     let manifest = repository.finished(id).await?;
-    backup::verify(&repository, &manifest, None).await?;
+    cartwheel_backup::verify(repository, &manifest, None).await?;
     Ok(output::show(format, &manifest.summary(), |own| {
         output::wrapped(&format!(
             "Backup {} ({}) is intact: {}, {}.",
@@ -171,10 +227,14 @@ async fn verify(location: &str, id: Option<&str>, format: Option<Format>) -> Res
 }
 
 /// Lists the intact manifests, and fails afterwards if any manifest is damaged.
-async fn list(location: &str, format: Option<Format>) -> Result<(), Failure> {
-    let (repository, mut backups, mut outcome) = (Repository::open(location)?, Vec::new(), Ok(()));
-    for id in repository.backups().await? {
-        match repository.manifest(&id).await {
+async fn list(repository: &Repository, format: Option<Format>) -> Result<(), Failure> {
+    let (marked, mut backups, mut outcome) = (repository.marked().await?, Vec::new(), Ok(()));
+    for backup in repository.backups().await? {
+        match repository.manifest(&backup).await {
+            Ok(manifest) if manifest.uses_any(&marked) => backups.push(Summary {
+                state: "damaged",
+                ..manifest.summary()
+            }),
             Ok(manifest) => backups.push(manifest.summary()),
             Err(error @ BackupError::Damaged { .. }) => {
                 output::note(&error.to_string());
@@ -184,8 +244,7 @@ async fn list(location: &str, format: Option<Format>) -> Result<(), Failure> {
         }
     }
     if backups.is_empty() && outcome.is_ok() {
-        repository.check_exists()?;
-        output::note(&format!("{location} has no backup"));
+        output::note(&format!("{} has no backup", repository.name));
     }
     output::show(format, &backups, |backups| {
         let mut table = output::table(&["backup", "state", "buckets", "files", "size"]);
@@ -198,22 +257,33 @@ async fn list(location: &str, format: Option<Format>) -> Result<(), Failure> {
     outcome
 }
 
-async fn prune(
-    location: &str,
-    keep: u32,
-    verifies: bool,
-    format: Option<Format>,
-) -> Result<(), Failure> {
-    let pruned = backup::prune(&Repository::open(location)?, keep, verifies).await?;
-    Ok(output::show(format, &pruned, |own| {
-        let (removed, kept) = (output::counted(own.removed.len(), "backup"), own.kept.len());
-        format!(
-            "Removed {removed}, kept {kept}, and freed {}.",
-            size(own.freed_bytes)
-        )
-    })?)
+fn show_pruned(pruned: &Pruned, is_dry_run: bool, format: Option<Format>) -> Result<(), Failure> {
+    let [remove, keep, free] = if is_dry_run {
+        ["Would remove", "keep", "free"]
+    } else {
+        ["Removed", "kept", "freed"]
+    };
+    Ok(output::show(
+        format,
+        pruned,
+        |Pruned {
+             kept,
+             removed,
+             freed_bytes,
+         }| {
+            let totals = format!(
+                "{remove} {}, {keep} {}, and {free} {}.",
+                output::counted(removed.len(), "backup"),
+                kept.len(),
+                size(*freed_bytes)
+            );
+            removed
+                .iter()
+                .fold(totals, |text, id| format!("{text}\n- {id}"))
+        },
+    )?)
 }
 
-fn size(bytes: u64) -> String {
+pub fn size(bytes: u64) -> String {
     ByteSize(bytes).display().si().to_string()
 }

@@ -3,27 +3,42 @@
 use std::num::NonZeroU64;
 use std::time::Instant;
 
+use cartwheel::message::client::UserDescription;
+use cartwheel_backup::{Gap, RestoreOptions, Restored, restore, restore_bucket};
 use clap::Args;
+use serde::Serialize;
 
-use super::backup::Report;
+use super::backup::{Report, size};
 use crate::arguments::Target;
-use crate::backup::{self, Repository, RestoreOptions};
+use crate::backup::{self, Location};
 use crate::connection;
 use crate::failure::Failure;
 use crate::output::{self, Format};
 
-/// Restore a backup into a new, empty cluster of any size
+/// Restore a backup into a new, empty cluster of any size, or one bucket into a running cluster
 ///
-/// Create the cluster with `cartwheel cluster init`, start all its nodes, and keep clients away. Every file of the backup
-/// is verified before anything is written. The cluster refuses requests for data until every owner has been compared
-/// with the backup.
+/// Every file is verified before anything is written. For a whole backup, create the cluster with `cartwheel cluster
+/// init`, start all its nodes, and keep clients away: the cluster refuses requests for data until every owner has been
+/// compared with the backup. With --bucket, the other buckets keep serving.
 #[derive(Debug, Args)]
 pub struct Restore {
-    /// A directory, or s3://BUCKET/PREFIX
-    source: String,
-    /// The id of the backup [default: the newest finished one]
+    #[command(flatten)]
+    location: Location,
+    /// The id or number of the backup [default: the newest finished one]
     #[arg(long, value_name = "ID")]
     backup: Option<String>,
+    /// Restore only this bucket, which must be missing or empty in the cluster
+    #[arg(long, conflicts_with = "resume")]
+    bucket: Option<String>,
+    /// Restore the bucket under this name
+    #[arg(long = "as", value_name = "NEW", requires = "bucket")]
+    new_name: Option<String>,
+    /// Leave out missing and damaged files, and name them
+    #[arg(long)]
+    partial: bool,
+    /// Leave out the users of the backup, which the original cluster may have deleted since
+    #[arg(long)]
+    without_users: bool,
     /// Limit the bytes per second, such as 50MB
     #[arg(long, value_parser = backup::rate)]
     rate: Option<NonZeroU64>,
@@ -32,20 +47,75 @@ pub struct Restore {
     resume: bool,
 }
 
+#[derive(Serialize)]
+struct RestoreReport {
+    #[serde(flatten)]
+    report: Report,
+    added_users: Vec<UserDescription>,
+    /// The files that a partial restore has left out.
+    missing: Vec<Gap>,
+}
+
 impl Restore {
     pub fn run(self, target: &Target, format: Option<Format>) -> Result<(), Failure> {
         let options = RestoreOptions {
             rate: self.rate,
             resumes: self.resume,
+            is_partial: self.partial,
+            has_users: !self.without_users,
         };
         let report = connection::block_on(async {
-            let (began, repository) = (Instant::now(), Repository::open(&self.source)?);
+            let (began, repository) = (Instant::now(), self.location.open(false)?);
             let manifest = repository.finished(self.backup.as_deref()).await?;
-            let totals = backup::restore(target, &repository, &manifest, &options).await?;
-            Ok(Report::new(manifest.summary(), totals, began))
+            let restored = backup::on_cluster(target, async |cluster| match &self.bucket {
+                Some(name) => {
+                    restore_bucket(
+                        cluster,
+                        &repository,
+                        &manifest,
+                        (name, self.new_name.as_ref().unwrap_or(name)),
+                        &options,
+                    )
+                    .await
+                }
+                None => restore(cluster, &repository, &manifest, &options).await,
+            });
+            let Restored {
+                totals,
+                gaps,
+                users,
+            } = restored.await?;
+            Ok(RestoreReport {
+                report: Report::new(manifest.summary(), totals, began),
+                added_users: users,
+                missing: gaps,
+            })
         })?;
-        Ok(output::show(format, &report, |report| {
-            report.as_text("restored")
-        })?)
+        Ok(output::show(format, &report, as_text)?)
     }
+}
+
+fn as_text(
+    RestoreReport {
+        report,
+        added_users,
+        missing,
+    }: &RestoreReport,
+) -> String {
+    let mut lines = vec![report.as_text("restored")];
+    if !added_users.is_empty() {
+        let names: Vec<&str> = added_users.iter().map(|user| &*user.name).collect();
+        lines.push(output::wrapped(&format!(
+            "Added the users {}: check them with `cartwheel user list`.",
+            names.join(", ")
+        )));
+    }
+    if !missing.is_empty() {
+        let bytes = size(missing.iter().map(|gap| gap.bytes).sum());
+        lines.push(format!(
+            "The restore is partial: the keys of {} ({bytes}) are missing.",
+            output::counted(missing.len(), "file")
+        ));
+    }
+    lines.join("\n")
 }

@@ -12,7 +12,8 @@ use crate::output::{self, Format};
 /// List, add and delete users, and grant them roles on buckets
 ///
 /// Users exist only in a cluster with TLS. The role write includes read, and admin includes write. Admin on all buckets
-/// also allows changes of the cluster and its users. Every user, even without a role, may read status and metrics. A
+/// also allows changes of the cluster and its users. The role backup includes read on all buckets, and allows
+/// `cartwheel backup create`. Every user, even without a role, may read status and metrics. A
 /// change needs a majority of the members, and reaches open connections.
 #[derive(Debug, Args)]
 pub struct User {
@@ -73,6 +74,7 @@ enum RoleName {
     Read,
     Write,
     Admin,
+    Backup,
 }
 
 impl User {
@@ -124,6 +126,7 @@ fn grant(role: RoleName, bucket: Option<String>) -> Grant {
         RoleName::Read => Role::Read,
         RoleName::Write => Role::Write,
         RoleName::Admin => Role::Admin,
+        RoleName::Backup => Role::Backup,
     };
     Grant {
         bucket: or_all(bucket),

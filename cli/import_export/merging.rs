@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use cartwheel_backup::increments;
 use cartwheel_client::{Error, QuorumKind, ValueType};
 
 use super::item::time_of;
@@ -74,7 +75,7 @@ impl Writer {
         if held == Some(wanted) {
             return Ok(false);
         }
-        for delta in steps(wanted.saturating_sub(held.unwrap_or(0))) {
+        for delta in increments(wanted.saturating_sub(held.unwrap_or(0))) {
             let increment = self.bucket.counter(key).add(delta).strict();
             match value.expires_ms {
                 None => increment.await?,
@@ -96,26 +97,14 @@ pub fn total(values: &[ItemValue]) -> Option<i128> {
     std::str::from_utf8(&value.bytes).ok()?.trim().parse().ok()
 }
 
-/// Splits a difference into increments of 64 bits. There is at least one, so that a total of zero creates its key.
-fn steps(mut difference: i128) -> Vec<i64> {
-    let mut steps = Vec::new();
-    while steps.is_empty() || difference != 0 {
-        let limit = if difference < 0 { i64::MIN } else { i64::MAX };
-        let step = i64::try_from(difference).unwrap_or(limit);
-        steps.push(step);
-        difference -= i128::from(step);
-    }
-    steps
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn a_difference_beyond_64_bits_takes_several_increments() {
-        assert_eq!(steps(0), [0]);
-        assert_eq!(steps(-7), [-7]);
-        assert_eq!(steps(i128::from(i64::MAX) + 5), [i64::MAX, 5]);
+        assert_eq!(increments(0), [0]);
+        assert_eq!(increments(-7), [-7]);
+        assert_eq!(increments(i128::from(i64::MAX) + 5), [i64::MAX, 5]);
     }
 }

@@ -95,7 +95,7 @@ async fn assert_concurrent_writes(copy: &Client, contested: &[String], rounds: u
 }
 
 /// The files below a folder of a repository, with their contents.
-fn files(repository: &Path, folder: &str) -> BTreeMap<PathBuf, Vec<u8>> {
+pub fn files(repository: &Path, folder: &str) -> BTreeMap<PathBuf, Vec<u8>> {
     let entries = walkdir::WalkDir::new(repository.join(folder))
         .into_iter()
         .flatten();
@@ -125,7 +125,7 @@ async fn a_backup_under_load_with_a_node_down_has_every_acknowledged_write_and_d
     put_all(&first, &missed).await;
     original.kill(1).await;
     assert!(
-        on(&original, &["backup", target])
+        on(&original, &["backup", "create", target])
             .await
             .failed(3)
             .contains("--best-effort")
@@ -138,7 +138,7 @@ async fn a_backup_under_load_with_a_node_down_has_every_acknowledged_write_and_d
     let written = [before.stop().await, missed].concat();
     let mut rounds = 0;
     let load = write_forever(&during, &contested[..DELETED_DURING], &mut rounds);
-    let words = ["backup", target];
+    let words = ["backup", "create", target];
     let report = tokio::select! {
         biased;
         ended = on(&original, &words) => ended.json(),
@@ -170,15 +170,15 @@ async fn a_backup_under_load_with_a_node_down_has_every_acknowledged_write_and_d
             .contains("has records")
     );
     assert!(
-        on(&restored, &["backup", target])
+        on(&restored, &["backup", "create", target])
             .await
             .failed(3)
             .contains("has the backups of cluster")
     );
 }
 
-/// Removes and damages a segment of the newest backup, and puts the segment back afterwards. Prunes the oldest of three
-/// backups meanwhile, and returns the freed bytes.
+/// Removes and damages a segment of the newest backup, and puts the segment back afterwards. Then prunes the oldest of
+/// three backups, and returns the freed bytes.
 async fn damage_stops_pruning(
     cluster: &Cluster,
     target: &str,
@@ -195,9 +195,11 @@ async fn damage_stops_pruning(
     fs::write(segment, vec![0; bytes.len()]).unwrap();
     let refused = on(cluster, &prune).await;
     assert!(refused.failed(3).contains("wrong checksum"));
-    let pruned = on(cluster, &unverified).await.json();
+    // The damaged backup no longer counts, so both older ones stay.
+    assert_eq!(on(cluster, &unverified).await.json()["freed_bytes"], 0);
     fs::write(segment, bytes).unwrap();
-    number(&pruned, "freed_bytes")
+    on(cluster, &["backup", "verify", target]).await.ok();
+    number(&on(cluster, &unverified).await.json(), "freed_bytes")
 }
 
 #[tokio::test]
@@ -219,16 +221,18 @@ async fn an_incremental_backup_survives_pruning_and_restores_into_another_partit
             .await
             .unwrap();
     }
-    let first = on(&original, &["backup", target]).await.json();
+    let first = on(&original, &["backup", "create", target]).await.json();
     assert_eq!(
         (number(&first, "records"), number(&first, "reused_bytes")),
         (401, 0)
     );
-    let full = on(&original, &["backup", target, "--full"]).await.json();
+    let full = on(&original, &["backup", "create", target, "--full"])
+        .await
+        .json();
     assert_eq!(full["bytes"], first["bytes"]);
     put_all(&client.bucket("default"), &new).await;
     delete_all(&client.bucket("default"), &old[..5]).await;
-    let next = on(&original, &["backup", target]).await.json();
+    let next = on(&original, &["backup", "create", target]).await.json();
     assert!((5..20).contains(&number(&next, "records")), "{next}");
     assert_eq!(next["reused_bytes"], first["bytes"]);
 
@@ -279,14 +283,14 @@ async fn an_incremental_backup_reuses_no_record_of_a_truncated_bucket() {
     let (target, client) = (repository.path().to_str().unwrap(), original.client().await);
     on(&original, &["bucket", "create", "carts"]).await.ok();
     put_all(&client.bucket("carts"), &keys("old", 50)).await;
-    on(&original, &["backup", target]).await.ok();
+    on(&original, &["backup", "create", target]).await.ok();
     on(&original, &["jobs", "pause", "cleanup"]).await.ok();
     on(&original, &["bucket", "truncate", "carts", "--yes"])
         .await
         .ok();
     let kept = keys("new", 3);
     put_all(&client.bucket("default"), &kept).await;
-    on(&original, &["backup", target]).await.ok();
+    on(&original, &["backup", "create", target]).await.ok();
 
     let restored = start(1, 4).await;
     let outcome = on(&restored, &["restore", target]).await.json();
@@ -316,7 +320,7 @@ async fn a_killed_backup_and_a_killed_restore_are_resumed() {
     put_all(&original.client().await.bucket("default"), &keys).await;
     interrupt(
         &original,
-        &["backup", target, "--rate", "20kB"],
+        &["backup", "create", target, "--rate", "20kB"],
         async || {
             let listed = run(&["backup", "list", target, "-o", "json"]).await.json();
             (listed[0]["files"].as_u64()? > 0).then_some(())
@@ -327,9 +331,9 @@ async fn a_killed_backup_and_a_killed_restore_are_resumed() {
         on(&restored, &["restore", target])
             .await
             .failed(3)
-            .contains(".manifest is an unfinished backup")
+            .contains("is an unfinished backup")
     );
-    let report = on(&original, &["backup", target]).await.json();
+    let report = on(&original, &["backup", "create", target]).await.json();
     assert!(
         number(&report, "reused_bytes") > 0 && number(&report, "records") < 600,
         "{report}"
@@ -354,11 +358,18 @@ async fn a_killed_backup_and_a_killed_restore_are_resumed() {
 
 #[tokio::test]
 async fn a_mistyped_command_and_a_missing_directory_are_refused() {
-    assert!(run(&["backup", "ls"]).await.failed(2).contains("./ls"));
+    run(&["backup", "ls"]).await.failed(2);
     let missing = directory().path().join("missing");
     run(&["backup", "list", missing.to_str().unwrap()])
         .await
         .failed(3);
+    let refused = run(&["backup", "create", missing.join("shop").to_str().unwrap()])
+        .await
+        .failed(3);
+    assert!(
+        refused.contains("mount the disk") && !missing.exists(),
+        "{refused}"
+    );
 }
 
 #[tokio::test]
@@ -367,7 +378,7 @@ async fn a_damaged_backup_is_refused_by_the_name_of_its_file_before_anything_is_
     let target = repository.path().to_str().unwrap();
     on(&original, &["bucket", "create", "carts"]).await.ok();
     put_all(&original.client().await.bucket("carts"), &keys("key", 50)).await;
-    on(&original, &["backup", target]).await.ok();
+    on(&original, &["backup", "create", target]).await.ok();
     let assert_refused = async |path: &Path, fault: &str| {
         let expected = format!("{} is {fault}", path.display());
         for words in [&["restore", target][..], &["backup", "verify", target]] {
@@ -397,7 +408,7 @@ async fn a_damaged_backup_is_refused_by_the_name_of_its_file_before_anything_is_
     };
     assert_eq!(
         named(on(&restored, &["restore", target]).await.failed(3)),
-        1
+        2
     );
     assert_eq!(
         named(on(&restored, &["backup", "verify", target]).await.failed(3)),
@@ -405,7 +416,7 @@ async fn a_damaged_backup_is_refused_by_the_name_of_its_file_before_anything_is_
     );
     assert_eq!(restored.client().await.buckets().await.unwrap().len(), 1);
     // The next backup replaces the missing file, and the cluster is still empty.
-    on(&original, &["backup", target]).await.ok();
+    on(&original, &["backup", "create", target]).await.ok();
     assert_eq!(
         number(&on(&restored, &["restore", target]).await.json(), "records"),
         50
@@ -417,15 +428,57 @@ async fn users_log_in_to_the_restored_cluster_and_no_hash_reaches_a_log() {
     let ((original, restored), repository) =
         (tokio::join!(Secure::start(), Secure::start()), directory());
     original.add("shop", Some((Role::Write, "default"))).await;
-    for (secure, command) in [(&original, "backup"), (&restored, "restore")] {
-        let (admin, target) = (secure.path("admin"), repository.path().to_str().unwrap());
-        on(
-            &secure.cluster,
-            &[command, target, "--tls", admin.to_str().unwrap()],
-        )
+    original.add("nightly", Some((Role::Backup, "*"))).await;
+    let (target, password) = (
+        repository.path().to_str().unwrap(),
+        original.path("password"),
+    );
+    fs::write(&password, PASSWORD).unwrap();
+    let [trust, admin] =
+        [&original, &restored].map(|secure| secure.path("admin").display().to_string());
+    let login = [
+        "--tls",
+        &trust,
+        "--password-file",
+        password.to_str().unwrap(),
+        "--user",
+    ];
+    on(
+        &original.cluster,
+        &[&["backup", "create", target], &login[..], &["shop"]].concat(),
+    )
+    .await
+    .failed(3);
+    on(
+        &original.cluster,
+        &[&["backup", "create", target], &login[..], &["nightly"]].concat(),
+    )
+    .await
+    .ok();
+    let ended = on(&restored.cluster, &["restore", target, "--tls", &admin]).await;
+    assert!(
+        ended
+            .stderr
+            .contains("the user shop with the roles [write on default]"),
+        "{ended:?}"
+    );
+    assert_eq!(ended.json()["added_users"].as_array().unwrap().len(), 2);
+
+    let bare = start(1, 4).await;
+    assert_eq!(
+        on(&bare, &["restore", target, "--without-users"])
+            .await
+            .json()["users"],
+        3
+    );
+    let users = bare
+        .client()
         .await
-        .ok();
-    }
+        .ask(&cartwheel::message::client::MetadataExport {})
+        .await
+        .unwrap()
+        .users;
+    assert_eq!(users.len(), 1);
     let shop = restored
         .builder(2)
         .login("shop", PASSWORD)

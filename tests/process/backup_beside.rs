@@ -29,7 +29,7 @@ async fn gc_and_clients_wait_for_a_restore_whatever_the_operator_resumes() {
         bucket.put(key, value_of(key)).context(old).await.unwrap();
     };
     stream::iter(&keys).for_each_concurrent(16, replace).await;
-    on(&original, &["backup", target]).await.ok();
+    on(&original, &["backup", "create", target]).await.ok();
     let mut restored = Cluster::planned_of(3);
     for node in 1..=3 {
         let settings = [
@@ -75,7 +75,7 @@ async fn a_restore_does_not_end_while_the_cluster_differs_from_the_backup() {
         restored.client().await,
     );
     put_all(&client.bucket("default"), &keys("key", 200)).await;
-    on(&original, &["backup", target]).await.ok();
+    on(&original, &["backup", "create", target]).await.ok();
     put_all(&client.bucket("default"), &keys("later", 200)).await;
     let n = client.buckets().await.unwrap()[0].n;
     let read = SliceRead {
@@ -134,12 +134,12 @@ async fn a_backup_fails_if_a_bucket_is_truncated_and_loaded_again_meanwhile() {
             .ok();
         put_all(&carts, &keys).await;
     };
-    let words = ["backup", target, "--rate", "15kB"];
+    let words = ["backup", "create", target, "--rate", "15kB"];
     let (backup, ()) = tokio::join!(on(&original, &words), operator);
     let error = backup.failed(3);
     assert!(error.contains("was truncated or deleted"), "{error}");
     assert_eq!(
-        on(&original, &["backup", target]).await.json()["records"],
+        on(&original, &["backup", "create", target]).await.json()["records"],
         400
     );
 }

@@ -2,8 +2,11 @@
 
 use std::fs;
 use std::process::Stdio;
+use std::time::Instant;
 
 use tempfile::TempDir;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpListener;
 use tokio::process::{Child, Command};
 
 use crate::backup::{keys, put_all, start};
@@ -99,19 +102,19 @@ async fn a_backup_in_an_s3_bucket_is_continued_pruned_and_restored() {
     put_all(&original.client().await.bucket("default"), &keys).await;
     let run = async |words: &[&str]| garage.cartwheel(&original, SECRET, words).await;
     let refused = garage
-        .cartwheel(&original, "wrong", &["backup", TARGET])
+        .cartwheel(&original, "wrong", &["backup", "create", TARGET])
         .await
         .failed(3);
     assert!(
         refused.contains(TARGET) && refused.contains("403"),
         "{refused}"
     );
-    let first = run(&["backup", TARGET]).await.json();
+    let first = run(&["backup", "create", TARGET]).await.json();
     assert_eq!(
-        run(&["backup", TARGET]).await.json()["reused_bytes"],
+        run(&["backup", "create", TARGET]).await.json()["reused_bytes"],
         first["bytes"]
     );
-    run(&["backup", TARGET, "--full"]).await.ok();
+    run(&["backup", "create", TARGET, "--full"]).await.ok();
     let pruned = run(&["backup", "prune", TARGET, "--keep", "1"])
         .await
         .json();
@@ -124,10 +127,64 @@ async fn a_backup_in_an_s3_bucket_is_continued_pruned_and_restored() {
         first["backup"].as_str().unwrap(),
     ])
     .await;
-    assert!(removed.failed(3).contains("has no backup 2"));
+    assert!(removed.failed(3).contains("has no backup 1-"));
     garage
         .cartwheel(&restored, SECRET, &["restore", TARGET])
         .await
         .ok();
     assert_all_found(&restored.client().await, 1, &keys).await;
+}
+
+async fn list_at(port: u16, allows_http: bool) -> Ended {
+    let mut command = program();
+    command.args(["backup", "list", TARGET]).envs([
+        ("AWS_ENDPOINT", &*format!("http://127.0.0.1:{port}")),
+        ("AWS_ALLOW_HTTP", &allows_http.to_string()),
+        ("AWS_ACCESS_KEY_ID", KEY_ID),
+        ("AWS_SECRET_ACCESS_KEY", SECRET),
+        ("NO_PROXY", "127.0.0.1"),
+    ]);
+    command.output().await.unwrap().into()
+}
+
+#[tokio::test]
+async fn a_request_outlasts_six_seconds_of_503_and_a_failure_names_its_cause() {
+    let (listener, closed) = (
+        TcpListener::bind("127.0.0.1:0").await.unwrap(),
+        ports::block(1),
+    );
+    let port = listener.local_addr().unwrap().port();
+    let serve = async {
+        let mut began = None;
+        while let Ok((mut stream, _)) = listener.accept().await {
+            let status = if began.get_or_insert_with(Instant::now).elapsed().as_secs() < 6 {
+                503
+            } else {
+                200
+            };
+            let _ = stream.read(&mut [0; 4096]).await;
+            let response = format!(
+                "HTTP/1.1 {status} \r\nConnection: close\r\n\r\n<ListBucketResult></ListBucketResult>"
+            );
+            let _ = stream.write_all(response.as_bytes()).await;
+        }
+    };
+    let lists = async {
+        tokio::join!(
+            list_at(port, true),
+            list_at(port, false),
+            list_at(closed, true)
+        )
+    };
+    let (outlasted, without_switch, refused) = tokio::select! {
+        biased;
+        ended = lists => ended,
+        () = serve => unreachable!(),
+    };
+    assert!(
+        outlasted.code == Some(0) && outlasted.stderr.contains("503"),
+        "{outlasted:?}"
+    );
+    assert!(without_switch.failed(3).contains("AWS_ALLOW_HTTP"));
+    assert!(refused.failed(3).contains("Connection refused"));
 }

@@ -1,14 +1,14 @@
-//! The progress bar, totals and rate limit of a backup, a verification or a restore.
+//! The totals, progress and rate limit of a backup, a verification or a restore.
 
 use std::cell::Cell;
 use std::num::NonZeroU64;
 use std::ops::AddAssign;
 use std::time::Duration;
 
-use bytesize::ByteSize;
-use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use serde::Serialize;
 use tokio::time::{Instant, sleep_until};
+
+use crate::host::{Event, Host};
 
 /// The work of one command.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
@@ -31,69 +31,88 @@ impl AddAssign for Totals {
     }
 }
 
-pub struct Meter {
-    bar: ProgressBar,
-    began: Instant,
+pub struct Meter<'a> {
+    host: &'a dyn Host,
     rate: Option<NonZeroU64>,
     /// The time from which the rate limit allows more bytes.
     free: Cell<Instant>,
+    steps: Cell<usize>,
     moved: Cell<u64>,
 }
 
-impl Meter {
-    /// Shows a bar of `steps` steps on a terminal.
-    pub fn start(action: &'static str, steps: usize, rate: Option<NonZeroU64>) -> Self {
-        let style = ProgressStyle::with_template("{prefix} {bar:30} {percent}% {msg}, {eta} left");
-        let bar = ProgressBar::new(steps as u64)
-            .with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
-            .with_prefix(action)
-            .with_finish(ProgressFinish::AndClear);
-        let began = Instant::now();
+impl<'a> Meter<'a> {
+    pub fn start(
+        host: &'a dyn Host,
+        action: &'static str,
+        steps: usize,
+        rate: Option<NonZeroU64>,
+    ) -> Self {
+        host.report(Event::Began { action, steps });
         Self {
-            bar,
-            began,
+            host,
             rate,
-            free: Cell::new(began),
+            free: Cell::new(Instant::now()),
+            steps: Cell::new(0),
             moved: Cell::new(0),
         }
     }
 
     pub fn step(&self) {
-        self.bar.inc(1);
+        self.steps.set(self.steps.get() + 1);
+        self.report();
     }
 
     /// Counts bytes, and waits until the rate limit allows them. A pause earns no burst.
     pub async fn pace(&self, bytes: usize) {
-        let (now, moved) = (Instant::now(), self.moved.get() + bytes as u64);
-        self.moved.set(moved);
-        let megabytes = moved as f64 / 1e6;
-        let rate = megabytes / (now - self.began).as_secs_f64().max(0.001);
-        self.bar
-            .set_message(format!("{megabytes:.0} MB, {rate:.1} MB/s"));
+        self.moved.set(self.moved.get() + bytes as u64);
+        self.report();
         if let Some(rate) = self.rate {
-            let turn = self.free.get().max(now);
+            let turn = self.free.get().max(Instant::now());
             self.free
                 .set(turn + Duration::from_secs_f64(bytes as f64 / rate.get() as f64));
             sleep_until(turn).await;
         }
     }
+
+    fn report(&self) {
+        self.host.report(Event::Progress {
+            steps: self.steps.get(),
+            bytes: self.moved.get(),
+        });
+    }
 }
 
-/// Parses the value of `--rate`.
-pub fn rate(word: &str) -> Result<NonZeroU64, &'static str> {
-    let bytes = word.strip_suffix("/s").unwrap_or(word).parse::<ByteSize>();
-    let rate = bytes.ok().and_then(|bytes| NonZeroU64::new(bytes.as_u64()));
-    rate.ok_or("expected bytes per second, such as 50MB")
+impl Drop for Meter<'_> {
+    fn drop(&mut self) {
+        self.host.report(Event::Ended);
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use time::OffsetDateTime;
+
     use super::*;
+
+    impl Host for () {
+        fn report(&self, _: Event<'_>) {}
+
+        fn now(&self) -> OffsetDateTime {
+            OffsetDateTime::UNIX_EPOCH
+        }
+
+        fn random(&self) -> u16 {
+            0
+        }
+    }
 
     #[tokio::test(start_paused = true)]
     async fn concurrent_work_shares_the_rate() {
-        let meter = Meter::start("test", 0, rate("1MB").ok());
+        let (meter, began) = (
+            Meter::start(&(), "test", 0, NonZeroU64::new(1_000_000)),
+            Instant::now(),
+        );
         futures::future::join_all((0..5).map(|_| meter.pace(500_000))).await;
-        assert_eq!(meter.began.elapsed().as_millis(), 2000);
+        assert_eq!(began.elapsed().as_millis(), 2000);
     }
 }

@@ -6,19 +6,32 @@ use std::time::Duration;
 use cartwheel::bucket::Bucket;
 use cartwheel::key::PartitionId;
 use cartwheel::layout::Phase;
+use cartwheel::message::client::StatusDescription;
 use cartwheel::message::client::{ExportedMetadata, MetadataExport, RingDescription};
 use cartwheel::node::NodeId;
 use cartwheel::store::SliceId;
 use cartwheel_client::Client;
+use cartwheel_client::ClientBuilder;
 use futures::future::{join_all, try_join_all};
+use tokio::time::timeout;
 
-use super::BackupError;
-use crate::arguments::Target;
-use crate::failure::Failure;
-use crate::survey::{self, Surveyed};
+use crate::BackupError;
 
 /// The least timeout of a request. A node may have to sync a table of several megabytes behind a compaction.
 const BULK_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The timeout for a member's status, so that a dead member does not delay the command.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+/// The cluster of a backup or a restore.
+pub struct Target<'a> {
+    /// A client of any of its nodes.
+    pub client: &'a Client,
+    /// A builder with the endpoints, credentials and connector of `client`.
+    pub builder: &'a dyn Fn() -> ClientBuilder,
+    /// The timeout of the requests of `client`.
+    pub timeout: Duration,
+}
 
 pub struct Nodes {
     pub cluster: String,
@@ -30,33 +43,42 @@ pub struct Nodes {
 }
 
 impl Nodes {
-    pub async fn connect(target: &Target) -> Result<Self, Failure> {
-        let client = target.connect().await?;
+    pub async fn connect(target: &Target<'_>) -> Result<Self, BackupError> {
+        let client = target.client;
         let (ring, mut members) = (client.ring().await?, client.cluster().await?);
         let (cluster, epoch) = (client.status().await?.cluster, members.view.epoch);
-        members.members.retain(|member| member.has_data);
-        let surveyed = survey::ask(target, &members, &ring, None).await;
-        let is_newer = |own: &Surveyed| {
-            own.status
-                .as_ref()
-                .is_ok_and(|own| own.cluster == cluster && own.epoch > epoch)
-        };
-        if members.view.phase != Phase::Stable
-            || ring.epoch != epoch
-            || surveyed.iter().any(is_newer)
-        {
-            return Err(BackupError::LayoutChanging { epoch }.into());
+        members
+            .members
+            .retain(|member| member.has_data && !member.is_gone());
+        let connected = members.members.iter().map(|member| {
+            let owner = ring.members.iter().find(|own| own.node == member.node);
+            connect(
+                target,
+                member.node,
+                owner.map_or(&member.client, |owner| &owner.client),
+                &cluster,
+            )
+        });
+        let connected = join_all(connected).await;
+        let is_newer = connected
+            .iter()
+            .flatten()
+            .any(|(_, status)| status.epoch > epoch);
+        if members.view.phase != Phase::Stable || ring.epoch != epoch || is_newer {
+            return Err(BackupError::LayoutChanging { epoch });
         }
-        let clients = join_all(surveyed.iter().map(|own| connect(target, own, &cluster))).await;
         let removed = ring
             .members
             .iter()
             .map(|member| (member.node, "force-removed".to_owned()));
         let (mut up, mut down) = (BTreeMap::new(), BTreeMap::from_iter(removed));
-        for (own, client) in surveyed.iter().zip(clients) {
-            match client {
-                Ok(client) => drop(up.insert(own.member.node, client)),
-                Err(cause) => drop(down.insert(own.member.node, cause)),
+        for (member, connected) in members.members.iter().zip(connected) {
+            match connected {
+                Ok((_, status)) if status.rebuild.is_some() => {
+                    drop(down.insert(member.node, "its store is rebuilding".to_owned()))
+                }
+                Ok((client, _)) => drop(up.insert(member.node, client)),
+                Err(cause) => drop(down.insert(member.node, cause)),
             }
         }
         down.retain(|node, _| !up.contains_key(node));
@@ -94,7 +116,7 @@ impl Nodes {
     }
 
     /// The newest metadata that a node has.
-    pub async fn metadata(&self) -> Result<ExportedMetadata, Failure> {
+    pub async fn metadata(&self) -> Result<ExportedMetadata, BackupError> {
         let exports = self
             .up
             .values()
@@ -103,9 +125,9 @@ impl Nodes {
             .await?
             .into_iter()
             .max_by_key(|own| own.revision);
-        Ok(newest.ok_or_else(|| BackupError::MembersDown {
+        newest.ok_or_else(|| BackupError::MembersDown {
             down: self.down_as_text(),
-        })?)
+        })
     }
 
     pub fn down_as_text(&self) -> String {
@@ -117,19 +139,31 @@ impl Nodes {
     }
 }
 
-async fn connect(target: &Target, surveyed: &Surveyed, cluster: &str) -> Result<Client, String> {
-    match surveyed.status.as_ref()? {
+async fn connect(
+    target: &Target<'_>,
+    node: NodeId,
+    address: &str,
+    cluster: &str,
+) -> Result<(Client, StatusDescription), String> {
+    let (patience, bulk) = (
+        target.timeout.min(PATIENCE),
+        target.timeout.max(BULK_TIMEOUT),
+    );
+    let builder = (target.builder)()
+        .endpoints([address])
+        .connect_timeout(patience)
+        .timeout(bulk)
+        .attempt_timeout(bulk);
+    let client = builder.build().await.map_err(|error| error.to_string())?;
+    let status = timeout(patience, client.status())
+        .await
+        .map_err(|_| format!("no reply within {patience:?}"))?;
+    match status.map_err(|error| error.to_string())? {
         status if status.cluster != cluster => {
-            return Err("another cluster replies at its address".to_owned());
+            Err("another cluster replies at its address".to_owned())
         }
-        status if status.rebuild.is_some() => return Err("its store is rebuilding".to_owned()),
-        _ => {}
+        status if status.node != node => Err(format!("{} replies at its address", status.node)),
+        status if !status.is_serving => Err("it is stopping".to_owned()),
+        status => Ok((client, status)),
     }
-    let timeout = target.timeout().max(BULK_TIMEOUT);
-    let builder = target.builder(&[]).map_err(|error| error.to_string())?;
-    let builder = builder
-        .endpoints([&surveyed.member.client])
-        .timeout(timeout)
-        .attempt_timeout(timeout);
-    builder.build().await.map_err(|error| error.to_string())
 }

@@ -1,8 +1,10 @@
 //! A restore, from the checks of backup and cluster to the end of the restore in the cluster metadata.
 
+use cartwheel::message::client::{ExportedUser, UserDescription};
 use std::cell::RefCell;
 use std::num::NonZeroU64;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use cartwheel::bucket::Bucket;
 use cartwheel::merkle::Sum;
@@ -11,14 +13,13 @@ use cartwheel::store::SliceId;
 use futures::{StreamExt, TryStreamExt, stream};
 use tokio::time::sleep;
 
-use super::manifest::Manifest;
-use super::meter::{Meter, Totals};
-use super::nodes::Nodes;
-use super::slice_writer::SliceWriter;
-use super::{BackupError, Repository, verify};
-use crate::arguments::Target;
-use crate::failure::Failure;
-use crate::output;
+use crate::manifest::Manifest;
+use crate::meter::{Meter, Totals};
+use crate::nodes::Nodes;
+use crate::nodes::Target;
+use crate::slice_writer::SliceWriter;
+use crate::verify::{Gap, intact_part};
+use crate::{BackupError, Repository};
 
 /// Segments that are written at a time. Three full segments fit into the byte budget of a client session.
 const SEGMENTS_AT_ONCE: usize = 3;
@@ -33,54 +34,105 @@ pub struct RestoreOptions {
     pub rate: Option<NonZeroU64>,
     /// True to continue an unfinished restore of the same backup.
     pub resumes: bool,
+    /// True to leave out missing and damaged files.
+    pub is_partial: bool,
+    pub has_users: bool,
+}
+
+#[derive(Debug, Default)]
+pub struct Restored {
+    pub totals: Totals,
+    /// The files that a partial restore has left out.
+    pub gaps: Vec<Gap>,
+    /// The users that the restore has added.
+    pub users: Vec<UserDescription>,
 }
 
 pub async fn restore(
-    target: &Target,
+    target: &Target<'_>,
     repository: &Repository,
     manifest: &Manifest,
     options: &RestoreOptions,
-) -> Result<Totals, Failure> {
+) -> Result<Restored, BackupError> {
     if manifest.is_best_effort {
-        output::note(
+        repository.note(
             "This is a best-effort backup: it may lack writes and deletes that were acknowledged.",
         );
     }
     // The checks before the long verification refuse quickly; the cluster is checked again for a current answer.
-    checked_nodes(target, manifest, options).await?;
-    repository.check_files(manifest).await?;
-    verify(repository, manifest, options.rate).await?;
-    let nodes = checked_nodes(target, manifest, options).await?;
-    begin(target, &nodes, manifest).await?;
-    let written = write_segments(&nodes, repository, manifest, options.rate).await;
-    let client = target.connect().await?;
-    if client.cluster().await?.view.epoch != nodes.ring.epoch {
-        return Err(BackupError::LayoutChanged.into());
+    let known = checked_nodes(target, manifest, options)
+        .await?
+        .metadata()
+        .await?
+        .users;
+    let is_new =
+        |user: &&ExportedUser| options.has_users && known.iter().all(|own| own.name != user.name);
+    let users: Vec<ExportedUser> = manifest.users.iter().filter(is_new).cloned().collect();
+    users
+        .iter()
+        .for_each(|user| repository.note(&announcement(user)));
+    let (mut manifest, gaps) =
+        intact_part(repository, manifest, options.rate, options.is_partial).await?;
+    manifest.users = users;
+    let nodes = checked_nodes(target, &manifest, options).await?;
+    begin(target, &nodes, &manifest).await?;
+    let written = write_segments(&nodes, repository, &manifest, options.rate).await;
+    if target.client.cluster().await?.view.epoch != nodes.ring.epoch {
+        return Err(BackupError::LayoutChanged);
     }
-    let (totals, backup) = (written?, manifest.id.clone());
-    client.ask(&RestoreEnd { backup }).await?;
-    Ok(totals)
+    let totals = written?;
+    target
+        .client
+        .ask(&RestoreEnd {
+            backup: manifest.id,
+        })
+        .await?;
+    let describe = |ExportedUser {
+                        name,
+                        password,
+                        grants,
+                    }| UserDescription {
+        name,
+        has_password: password.is_some(),
+        grants,
+    };
+    Ok(Restored {
+        totals,
+        gaps,
+        users: manifest.users.into_iter().map(describe).collect(),
+    })
+}
+
+/// The original cluster may have deleted a user of the backup since.
+fn announcement(ExportedUser { name, grants, .. }: &ExportedUser) -> String {
+    let roles: Vec<String> = grants
+        .iter()
+        .map(|grant| format!("{} on {}", grant.role, grant.bucket.escape_debug()))
+        .collect();
+    format!(
+        "restoring the user {} with the roles [{}]; --without-users leaves users out",
+        name.escape_debug(),
+        roles.join(", ")
+    )
 }
 
 /// The nodes of a cluster that this backup may be restored into.
 async fn checked_nodes(
-    target: &Target,
+    target: &Target<'_>,
     manifest: &Manifest,
     options: &RestoreOptions,
-) -> Result<Nodes, Failure> {
+) -> Result<Nodes, BackupError> {
     let (began, mut nodes) = (Instant::now(), Nodes::connect(target).await?);
     if nodes.cluster == manifest.cluster {
         return Err(BackupError::Original {
             cluster: nodes.cluster,
-        }
-        .into());
+        });
     }
     while !nodes.down.is_empty() {
         if began.elapsed() > NODES_TIMEOUT {
             return Err(BackupError::MembersDown {
                 down: nodes.down_as_text(),
-            }
-            .into());
+            });
         }
         sleep(POLL).await;
         nodes = Nodes::connect(target).await?;
@@ -88,13 +140,13 @@ async fn checked_nodes(
     let metadata = nodes.metadata().await?;
     match metadata.restoring {
         Some(backup) if backup == manifest.id && options.resumes => {}
-        Some(backup) => return Err(BackupError::Restoring { backup }.into()),
+        Some(backup) => return Err(BackupError::Restoring { backup }),
         None => check_empty(&nodes, &metadata.buckets).await?,
     }
     Ok(nodes)
 }
 
-async fn check_empty(nodes: &Nodes, buckets: &[Bucket]) -> Result<(), Failure> {
+async fn check_empty(nodes: &Nodes, buckets: &[Bucket]) -> Result<(), BackupError> {
     let slices = nodes.slices(buckets).into_iter();
     let replicas = slices.flat_map(|slice| nodes.owners_up(slice).map(move |owner| (slice, owner)));
     let checks = replicas.map(|(SliceId { partition, n }, (node, client))| async move {
@@ -102,7 +154,7 @@ async fn check_empty(nodes: &Nodes, buckets: &[Bucket]) -> Result<(), Failure> {
         let sums = client.ask(&SliceLeaves { partition, n }).await?.sums;
         match sums == vec![Some(Sum::EMPTY); sums.len()] {
             true => Ok(()),
-            false => Err(BackupError::NotEmpty { node, partition }.into()),
+            false => Err(BackupError::NotEmpty { node, partition }),
         }
     });
     stream::iter(checks)
@@ -112,19 +164,19 @@ async fn check_empty(nodes: &Nodes, buckets: &[Bucket]) -> Result<(), Failure> {
 }
 
 /// Creates the buckets and users, and waits until every node knows of the restore.
-async fn begin(target: &Target, nodes: &Nodes, manifest: &Manifest) -> Result<(), Failure> {
+async fn begin(target: &Target<'_>, nodes: &Nodes, manifest: &Manifest) -> Result<(), BackupError> {
     let begin = RestoreBegin {
         backup: manifest.id.clone(),
         buckets: manifest.buckets.clone(),
         users: manifest.users.clone(),
     };
-    target.connect().await?.ask(&begin).await?;
+    target.client.ask(&begin).await?;
     let began = Instant::now();
     for (node, client) in &nodes.up {
         while client.ask(&MetadataExport {}).await?.restoring.is_none() {
             if began.elapsed() > NODES_TIMEOUT {
                 let down = format!("{node} does not hear from the other members");
-                return Err(BackupError::MembersDown { down }.into());
+                return Err(BackupError::MembersDown { down });
             }
             sleep(POLL).await;
         }
@@ -139,7 +191,12 @@ async fn write_segments(
     manifest: &Manifest,
     rate: Option<NonZeroU64>,
 ) -> Result<Totals, BackupError> {
-    let meter = Meter::start("restore", manifest.segments().count(), rate);
+    let meter = Meter::start(
+        &*repository.host,
+        "restore",
+        manifest.segments().count(),
+        rate,
+    );
     let writer = SliceWriter {
         nodes,
         repository,

@@ -1,16 +1,16 @@
 //! The start of a backup: hinted handoff and anti-entropy bring every acknowledged write to every available owner.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use cartwheel::message::client::{HintsForOwner, JobKind, PeerRepair};
 use cartwheel::node::NodeId;
 use cartwheel_client::Client;
 use futures::future::try_join_all;
 
-use super::BackupError;
-use super::nodes::Nodes;
-use crate::failure::Failure;
-use crate::output;
+use crate::BackupError;
+use crate::host::{Event, Host};
+use crate::nodes::Nodes;
 
 const POLL: Duration = Duration::from_millis(100);
 
@@ -22,14 +22,16 @@ const NOTE_AFTER: Duration = Duration::from_secs(5);
 
 struct Preparation<'a> {
     nodes: &'a Nodes,
+    host: &'a dyn Host,
     began: Instant,
     timeout: Duration,
 }
 
 /// Waits until each owner that is up has every write that any node that is up has now.
-pub async fn prepare(nodes: &Nodes, timeout: Duration) -> Result<(), Failure> {
+pub async fn prepare(nodes: &Nodes, host: &dyn Host, timeout: Duration) -> Result<(), BackupError> {
     let own = Preparation {
         nodes,
+        host,
         began: Instant::now(),
         timeout,
     };
@@ -42,7 +44,7 @@ pub async fn prepare(nodes: &Nodes, timeout: Duration) -> Result<(), Failure> {
 
 impl Preparation<'_> {
     /// Waits until a node has delivered the hints from before the backup.
-    async fn hand_off(&self, node: NodeId, client: &Client) -> Result<(), Failure> {
+    async fn hand_off(&self, node: NodeId, client: &Client) -> Result<(), BackupError> {
         // The first count that ends during the backup may have begun earlier, and missed a hint.
         self.count_after(self.began, node, client).await?;
         self.count_after(Instant::now(), node, client).await?;
@@ -70,7 +72,7 @@ impl Preparation<'_> {
                 .paused_jobs
                 .contains(&JobKind::Hints)
             {
-                return Err(BackupError::Paused { job: "hints" }.into());
+                return Err(BackupError::Paused { job: "hints" });
             }
             Ok(Some(format!("{node} to deliver its hints to {owner}")))
         })
@@ -82,7 +84,7 @@ impl Preparation<'_> {
         since: Instant,
         node: NodeId,
         client: &Client,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), BackupError> {
         self.until(async || {
             let waited = since.elapsed();
             let is_counted = is_within(client.hints().await?.counted_ms, waited);
@@ -92,7 +94,7 @@ impl Preparation<'_> {
     }
 
     /// Waits until a node has completed a new exchange with each member that is up.
-    async fn repair(&self, node: NodeId, client: &Client) -> Result<(), Failure> {
+    async fn repair(&self, node: NodeId, client: &Client) -> Result<(), BackupError> {
         let is_member = |node| {
             self.nodes
                 .ring
@@ -113,7 +115,7 @@ impl Preparation<'_> {
                 return Ok(None);
             };
             if repair.is_paused {
-                return Err(BackupError::Paused { job: "repair" }.into());
+                return Err(BackupError::Paused { job: "repair" });
             }
             if started.is_none_or(|started| started.elapsed() >= REPAIR_AGAIN) {
                 started = Some(Instant::now());
@@ -133,16 +135,17 @@ impl Preparation<'_> {
     /// Polls until `look` names nothing to wait for.
     async fn until(
         &self,
-        mut look: impl AsyncFnMut() -> Result<Option<String>, Failure>,
-    ) -> Result<(), Failure> {
+        mut look: impl AsyncFnMut() -> Result<Option<String>, BackupError>,
+    ) -> Result<(), BackupError> {
         let mut told = String::new();
         while let Some(what) = look().await? {
             let waited = self.began.elapsed();
             if waited > self.timeout {
-                return Err(BackupError::NotPrepared { waited, what }.into());
+                return Err(BackupError::NotPrepared { waited, what });
             }
             if waited > NOTE_AFTER && told != what {
-                output::note(&format!("waiting for {what}"));
+                self.host
+                    .report(Event::Note(&format!("waiting for {what}")));
                 told = what;
             }
             tokio::time::sleep(POLL).await;

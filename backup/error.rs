@@ -6,18 +6,65 @@ use cartwheel::node::NodeId;
 
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
+    #[error(transparent)]
+    Request(Box<cartwheel_client::Error>),
     #[error("can't {action} {file}: {cause}")]
     File {
         action: &'static str,
         file: String,
         cause: String,
     },
-    #[error("{file} is missing: choose another backup, or make a new one with --full")]
+    #[error("{file} is missing")]
     Missing { file: String },
-    #[error("{file} is damaged ({cause}): choose another backup, or make a new one with --full")]
+    #[error("{file} is damaged ({cause})")]
     Damaged { file: String, cause: String },
-    #[error("{file} is an unfinished backup: run `cartwheel backup` again to finish it")]
-    Unfinished { file: String },
+    #[error(
+        "{first}; files of the backup {backup} that can't be read: {files}. The next backup copies their records again; `cartwheel restore --partial` restores the other files"
+    )]
+    Incomplete {
+        backup: String,
+        files: usize,
+        first: String,
+    },
+    #[error(
+        "{location} has backups of the clusters {clusters:?}: find them with `cartwheel backup list -o json`, and delete the foreign ones"
+    )]
+    MixedClusters {
+        location: String,
+        clusters: [String; 2],
+    },
+    #[error("no number follows that of the backup {backup}: delete that backup")]
+    LastNumber { backup: String },
+    #[error("{location} is encrypted: give its key with --key-file")]
+    Encrypted { location: String },
+    #[error("{backup} is an unfinished backup: run `cartwheel backup create` again to finish it")]
+    Unfinished { backup: String },
+    #[error("the backup {backup} has no bucket {bucket:?}, but {known}")]
+    UnknownBucket {
+        backup: String,
+        bucket: String,
+        known: String,
+    },
+    #[error(
+        "the bucket {bucket:?} has keys: restore under another name with --as, or first empty it with `cartwheel bucket truncate`"
+    )]
+    BucketNotEmpty { bucket: String },
+    #[error(
+        "the bucket {bucket:?} has another type or conflict rule than in the backup: restore under another name with --as"
+    )]
+    BucketDiffers { bucket: String },
+    #[error(
+        "{failed} keys, which are named above, were not restored into {bucket:?}: write them by hand, or truncate the bucket and restore it again"
+    )]
+    KeysFailed { bucket: String, failed: u64 },
+    #[error(
+        "the restore has stopped at the key {key} ({cause}): fix that, truncate the bucket {bucket:?}, and restore it again"
+    )]
+    Interrupted {
+        bucket: String,
+        key: String,
+        cause: Box<cartwheel_client::Error>,
+    },
     #[error("{location} has no backup")]
     NoBackup { location: String },
     #[error("{location} has no backup {id}: `cartwheel backup list` shows the ids")]
@@ -87,4 +134,10 @@ pub enum BackupError {
     BucketGone { bucket: String },
     #[error("the layout has changed during the restore: continue with --resume when it is stable")]
     LayoutChanged,
+}
+
+impl From<cartwheel_client::Error> for BackupError {
+    fn from(error: cartwheel_client::Error) -> Self {
+        Self::Request(Box::new(error))
+    }
 }

@@ -2,7 +2,8 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use bytes::Bytes;
 use cartwheel::merkle::{Fingerprint, LEAVES, Sum, leaf_of};
@@ -14,11 +15,11 @@ use cartwheel::version::Record;
 use cartwheel_client::Client;
 use futures::future::try_join_all;
 
-use super::manifest::Manifest;
-use super::meter::{Meter, Totals};
-use super::nodes::Nodes;
-use super::slice_index::Segment;
-use super::{BackupError, Repository};
+use crate::manifest::Manifest;
+use crate::meter::{Meter, Totals};
+use crate::nodes::Nodes;
+use crate::slice_index::Segment;
+use crate::{BackupError, Repository};
 
 /// The most packed bytes that fit into a client frame, with the other fields of the request.
 const PACKED_LEN_MAX: usize = cartwheel::limits::CLIENT_FRAME_LEN_MAX as usize - 1024;
@@ -31,7 +32,7 @@ pub struct SliceWriter<'a> {
     pub nodes: &'a Nodes,
     pub repository: &'a Repository,
     pub manifest: &'a Manifest,
-    pub meter: Meter,
+    pub meter: Meter<'a>,
     /// The sums of the backup's records, by the Merkle leaves of the new cluster.
     pub expected: RefCell<BTreeMap<SliceId, Vec<Sum>>>,
 }

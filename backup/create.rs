@@ -1,35 +1,39 @@
 //! A backup, from the check of the nodes to the finished manifest.
 
+use cartwheel::failpoints::{self, PlantedBug};
+use cartwheel::message::client::BackupEnd;
+use futures::{FutureExt, stream::FusedStream};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::collections::VecDeque;
 use std::num::NonZeroU64;
-use std::time::{Duration, Instant};
+use std::pin::pin;
+use std::time::Duration;
+use tokio::time::Instant;
 
 use cartwheel::bucket::Bucket;
 use cartwheel::message::client::MetadataExport;
 use cartwheel::store::SliceId;
 use futures::future::join_all;
 use futures::{StreamExt, stream};
-use time::OffsetDateTime;
 
-use super::coverage::exposed_quorum;
-use super::manifest::{Manifest, Summary, new_id};
-use super::meter::{Meter, Totals};
-use super::nodes::Nodes;
-use super::prepare::prepare;
-use super::slice_index::SliceIndex;
-use super::slice_reader::SliceReader;
-use super::{BackupError, Repository};
-use crate::arguments::Target;
-use crate::failure::Failure;
-use crate::output;
+use crate::coverage::exposed_quorum;
+use crate::manifest::{Manifest, new_id, number_of};
+use crate::meter::{Meter, Totals};
+use crate::nodes::Nodes;
+use crate::nodes::Target;
+use crate::prepare::prepare;
+use crate::repository::Listed;
+use crate::slice_index::SliceIndex;
+use crate::slice_reader::SliceReader;
+use crate::{BackupError, Repository};
 
 /// Slices that are read at a time. Each holds up to two segments in memory.
 const SLICES_AT_ONCE: usize = 6;
 
-/// The first and the longest interval between two saves of an unfinished manifest. The interval doubles.
+/// The first and the longest interval between two checkpoints. The interval doubles.
 const SAVE_FIRST: Duration = Duration::from_secs(1);
-const SAVE_MAX: Duration = Duration::from_secs(15);
+const SAVE_MAX: Duration = Duration::from_secs(60);
 
 pub struct BackupOptions {
     pub rate: Option<NonZeroU64>,
@@ -40,15 +44,14 @@ pub struct BackupOptions {
 }
 
 pub async fn create(
-    target: &Target,
+    target: &Target<'_>,
     repository: &Repository,
     options: &BackupOptions,
-) -> Result<(Summary, Totals), Failure> {
-    let id = new_id(OffsetDateTime::now_utc(), rand::random());
+) -> Result<(Manifest, Totals), BackupError> {
     let nodes = Nodes::connect(target).await?;
     let metadata = nodes.metadata().await?;
     if let Some(backup) = metadata.restoring {
-        return Err(BackupError::Restoring { backup }.into());
+        return Err(BackupError::Restoring { backup });
     }
     let covered = check_coverage(&nodes, &metadata.buckets);
     let is_best_effort = covered.is_err();
@@ -56,11 +59,18 @@ pub async fn create(
         covered?;
     }
     if !nodes.down.is_empty() {
-        output::note(&format!("backing up without {}", nodes.down_as_text()));
+        repository.note(&format!("backing up without {}", nodes.down_as_text()));
     }
-    let base = base(repository, &nodes.cluster, &metadata.buckets).await?;
+    let (backups, host) = (repository.backups().await?, &*repository.host);
+    let base = base(repository, &backups, &nodes.cluster, &metadata.buckets).await?;
+    let newest = backups.first().map_or("", |newest| &newest.id);
+    let number = number_of(newest)
+        .checked_add(1)
+        .ok_or_else(|| BackupError::LastNumber {
+            backup: newest.to_owned(),
+        })?;
     let mut manifest = Manifest {
-        id,
+        id: new_id(number, host.now(), host.random()),
         cluster: nodes.cluster.clone(),
         partition_bits: nodes.partition_bits(),
         is_finished: false,
@@ -70,19 +80,25 @@ pub async fn create(
         users: metadata.users,
         slices: if options.is_full { Vec::new() } else { base },
     };
-    prepare(&nodes, options.prepare_timeout).await?;
-    // This manifest keeps `prune` away from the segments that the backup reuses or writes.
-    repository.save(&mut manifest).await?;
-    let totals = read_slices(&nodes, repository, &mut manifest, options.rate).await?;
+    if !failpoints::is_planted(PlantedBug::BackUpUnrepaired) {
+        prepare(&nodes, host, options.prepare_timeout).await?;
+    }
+    // This checkpoint keeps `prune` away from the segments that the backup reuses or writes.
+    repository.save(&mut manifest, 0).await?;
+    let (totals, checkpoints) =
+        read_slices(&nodes, repository, &mut manifest, options.rate).await?;
     check_buckets(&nodes, &manifest.buckets).await?;
     repository.check_files(&manifest).await?;
     manifest.is_finished = true;
-    repository.save(&mut manifest).await?;
-    Ok((manifest.summary(), totals))
+    repository.save(&mut manifest, checkpoints + 1).await?;
+    if !is_best_effort && let Err(error) = target.client.ask(&BackupEnd {}).await {
+        repository.note(&format!("the backup is complete, but the cluster's metric of the last backup is not updated: {error}"));
+    }
+    Ok((manifest, totals))
 }
 
 /// Refuses a backup that has read a bucket while the nodes discarded its records.
-async fn check_buckets(nodes: &Nodes, buckets: &[Bucket]) -> Result<(), Failure> {
+async fn check_buckets(nodes: &Nodes, buckets: &[Bucket]) -> Result<(), BackupError> {
     let exports = join_all(
         nodes
             .up
@@ -104,8 +120,7 @@ async fn check_buckets(nodes: &Nodes, buckets: &[Bucket]) -> Result<(), Failure>
     {
         Some(gone) => Err(BackupError::BucketGone {
             bucket: gone.name.clone(),
-        }
-        .into()),
+        }),
         None => Ok(()),
     }
 }
@@ -132,11 +147,12 @@ fn check_coverage(nodes: &Nodes, buckets: &[Bucket]) -> Result<(), BackupError> 
 /// The slices of the newest intact manifest, finished or not.
 async fn base(
     repository: &Repository,
+    backups: &[Listed],
     cluster: &str,
     buckets: &[Bucket],
 ) -> Result<Vec<SliceIndex>, BackupError> {
-    for id in repository.backups().await? {
-        match repository.manifest(&id).await {
+    for backup in backups {
+        match repository.manifest(backup).await {
             Ok(mut base) if base.cluster == cluster => {
                 // Until a node has discarded the records of a deleted bucket, the leaves with these records look unchanged.
                 base.buckets
@@ -150,7 +166,7 @@ async fn base(
                 return Err(BackupError::OtherCluster { location, cluster });
             }
             Err(BackupError::Damaged { file, cause }) => {
-                output::note(&format!("skipping {file}: {cause}"))
+                repository.note(&format!("skipping {file}: {cause}"))
             }
             Err(error) => return Err(error),
         }
@@ -158,21 +174,26 @@ async fn base(
     Ok(Vec::new())
 }
 
-/// Brings each slice of the manifest up to date, and saves the manifest from time to time.
+/// Brings each slice of the manifest up to date, and saves checkpoints. Also returns the number of the last checkpoint.
 async fn read_slices(
     nodes: &Nodes,
     repository: &Repository,
     manifest: &mut Manifest,
     rate: Option<NonZeroU64>,
-) -> Result<Totals, BackupError> {
+) -> Result<(Totals, u32), BackupError> {
+    let (mut files, marked) = (
+        repository.segment_files().await?,
+        repository.marked().await?,
+    );
+    files.retain(|file, _| !marked.contains(file));
     let slices = nodes.slices(&manifest.buckets);
     let reader = SliceReader {
         nodes,
         repository,
-        meter: Meter::start("backup", slices.len(), rate),
+        meter: Meter::start(&*repository.host, "backup", slices.len(), rate),
         backup: manifest.id.clone(),
         buckets: manifest.buckets.iter().map(|bucket| bucket.id).collect(),
-        files: repository.segment_files().await?,
+        files,
         reads: RefCell::default(),
     };
     // A forced layout change can lose a bucket, and with it all slices of its n.
@@ -193,11 +214,19 @@ async fn read_slices(
     };
     let mut reads = stream::iter(slices)
         .map(read)
-        .buffer_unordered(SLICES_AT_ONCE);
+        .buffer_unordered(SLICES_AT_ONCE)
+        .fuse();
     let (mut totals, mut saved, mut interval) = (Totals::default(), Instant::now(), SAVE_FIRST);
-    while let Some(read) = reads.next().await {
+    // The reads go on while a checkpoint is saved, or their requests would time out behind a slow storage.
+    let (mut checkpoint, mut done) = (0, VecDeque::new());
+    while let Some(read) = if done.is_empty() {
+        reads.next().await
+    } else {
+        done.pop_front()
+    } {
         if read.is_err() || saved.elapsed() >= interval {
-            let save = repository.save(manifest).await;
+            checkpoint += 1;
+            let save = beside(repository.save(manifest, checkpoint), &mut reads, &mut done).await;
             if read.is_ok() {
                 save?;
             }
@@ -208,5 +237,20 @@ async fn read_slices(
         totals += own;
         reader.meter.step();
     }
-    Ok(totals)
+    Ok((totals, checkpoint))
+}
+
+/// Waits for `work`, and meanwhile collects the items of a stream.
+async fn beside<T, S: FusedStream + Unpin>(
+    work: impl Future<Output = T>,
+    stream: &mut S,
+    items: &mut VecDeque<S::Item>,
+) -> T {
+    let mut work = pin!(work.fuse());
+    loop {
+        futures::select_biased! {
+            outcome = work => return outcome,
+            item = stream.select_next_some() => items.push_back(item),
+        }
+    }
 }

@@ -5,7 +5,7 @@ use cartwheel::merkle::{LEAVES, Sum};
 use cartwheel::store::SliceId;
 use serde::{Deserialize, Serialize};
 
-use super::leaves::{LeafSums, Leaves};
+use crate::leaves::{LeafSums, Leaves};
 
 /// The size of a full segment, which fits into one client frame. A longer record gets a segment of its own.
 pub const SEGMENT_LEN: u64 = 8_000_000;
@@ -30,8 +30,9 @@ pub struct SliceIndex {
 pub struct Segment {
     /// The path within the repository.
     pub file: String,
+    /// The size of the file as it is stored.
     pub bytes: u64,
-    /// xxh3 (128 bits) of the file, in hex.
+    /// xxh3 (128 bits) of the records, in hex.
     pub checksum: String,
     /// The number of leaves with records in the file.
     pub leaves: u32,

@@ -16,12 +16,12 @@ use cartwheel::transfer::Page;
 use cartwheel::version::Record;
 use cartwheel_client::Client;
 
-use super::leaves::Leaves;
-use super::meter::{Meter, Totals};
-use super::nodes::Nodes;
-use super::repository::Files;
-use super::slice_index::{SEGMENT_LEN, Segment, SliceIndex};
-use super::{BackupError, Repository};
+use crate::host::Files;
+use crate::leaves::Leaves;
+use crate::meter::{Meter, Totals};
+use crate::nodes::Nodes;
+use crate::slice_index::{SEGMENT_LEN, Segment, SliceIndex};
+use crate::{BackupError, Repository};
 
 /// An upper bound on the bytes that packing adds to a key and its record.
 const PACKING_LEN: usize = 16;
@@ -29,11 +29,11 @@ const PACKING_LEN: usize = 16;
 pub struct SliceReader<'a> {
     pub nodes: &'a Nodes,
     pub repository: &'a Repository,
-    pub meter: Meter,
+    pub meter: Meter<'a>,
     pub backup: String,
     /// The buckets of the manifest. A bucket that is created during the backup is left to the next backup.
     pub buckets: BTreeSet<BucketId>,
-    /// The segment files that existed at the start.
+    /// The segment files that existed at the start, and have failed no verification.
     pub files: Files,
     /// The failed and the begun reads of each node. The owner with the fewest is asked first.
     pub reads: RefCell<BTreeMap<NodeId, (u32, u32)>>,

@@ -3,21 +3,22 @@
 use cartwheel::bucket::Bucket;
 use cartwheel::message::client::ExportedUser;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use time::OffsetDateTime;
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::slice_index::{Segment, SliceIndex};
+use crate::slice_index::{Segment, SliceIndex};
 
 /// The start of the first line. The number changes with the format of manifests, segments or records.
-const FORMAT: &str = "cartwheel-backup-1";
+const FORMAT: &str = "cartwheel-backup-2";
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
-    /// The start in UTC and a random suffix, so that ids sort by age.
+    /// The number of the backup in its repository, the start in UTC, and a random suffix.
     pub id: String,
     pub cluster: String,
     pub partition_bits: u8,
-    /// False while the backup runs. Such a manifest only serves as the base of the next backup.
+    /// False in a checkpoint, which only serves as the base of the next backup.
     pub is_finished: bool,
     /// Whether acknowledged writes may be missing, because too many nodes were unavailable.
     pub is_best_effort: bool,
@@ -46,6 +47,20 @@ impl Manifest {
     pub fn segments(&self) -> impl Iterator<Item = (&SliceIndex, &Segment)> {
         let slices = self.slices.iter();
         slices.flat_map(|index| index.segments.iter().map(move |segment| (index, segment)))
+    }
+
+    /// This backup without some of its segments.
+    pub fn without(&self, is_left_out: impl Fn(&SliceIndex, &Segment) -> bool) -> Self {
+        let mut rest = self.clone();
+        for (index, own) in self.slices.iter().zip(&mut rest.slices) {
+            own.segments.retain(|segment| !is_left_out(index, segment));
+        }
+        rest
+    }
+
+    pub fn uses_any(&self, files: &BTreeSet<String>) -> bool {
+        self.segments()
+            .any(|(_, segment)| files.contains(&segment.file))
     }
 
     pub fn bytes(&self) -> u64 {
@@ -112,10 +127,18 @@ pub fn checksum(bytes: &[u8]) -> String {
 }
 
 /// The id of a backup that begins now.
-pub fn new_id(now: OffsetDateTime, random: u16) -> String {
+pub fn new_id(number: u64, now: OffsetDateTime, random: u16) -> String {
     let (year, month, day) = (now.year(), u8::from(now.month()), now.day());
-    let (hour, minute, second, milli) = now.to_hms_milli();
-    format!("{year}{month:02}{day:02}T{hour:02}{minute:02}{second:02}.{milli:03}Z-{random:04x}")
+    let (hour, minute, second) = now.to_hms();
+    format!("{number}-{year}{month:02}{day:02}T{hour:02}{minute:02}{second:02}Z-{random:04x}")
+}
+
+/// The number by which backups are ordered.
+pub fn number_of(id: &str) -> u64 {
+    id.split('-')
+        .next()
+        .and_then(|number| number.parse().ok())
+        .unwrap_or(0)
 }
 
 #[cfg(test)]
@@ -125,7 +148,7 @@ mod tests {
     #[test]
     fn every_flipped_bit_and_every_truncation_is_refused() {
         let manifest = Manifest {
-            id: new_id(OffsetDateTime::UNIX_EPOCH, 1),
+            id: new_id(1, OffsetDateTime::UNIX_EPOCH, 1),
             cluster: "cluster".to_owned(),
             partition_bits: 8,
             is_finished: true,

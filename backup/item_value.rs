@@ -1,0 +1,124 @@
+//! A value with all its attributes, as export, import, salvage and the restore of a bucket copy it.
+//!
+//! Every conversion of an [`ItemValue`] names all its fields, so that a new attribute compiles only once each tool keeps it.
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use bytes::Bytes;
+use cartwheel::version::{Attributes, Version};
+use cartwheel_client::{Bucket, Client, Put, Value, ValueType};
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ItemValue {
+    pub bytes: Bytes,
+    pub attributes: Attributes,
+    /// When the value expires, in milliseconds since 1970. Zero is never, and `None` is after the bucket's time to live.
+    pub expires_ms: Option<u64>,
+}
+
+impl ItemValue {
+    /// A version of a stored record; `None` for a tombstone.
+    pub fn of_version(version: &Version) -> Option<Self> {
+        let cartwheel::version::Value::Live { bytes, attributes } = &version.value else {
+            return None;
+        };
+        Some(Self {
+            bytes: bytes.clone(),
+            attributes: attributes.as_deref().cloned().unwrap_or_default(),
+            expires_ms: Some(version.extras.expires_ms),
+        })
+    }
+
+    /// Leaves out an expiry of "never", unless the bucket has a time to live that would apply in its place.
+    pub fn without_default_expiry(self, bucket_has_ttl: bool) -> Self {
+        Self {
+            expires_ms: self.expires_ms.filter(|at| *at > 0 || bucket_has_ttl),
+            ..self
+        }
+    }
+
+    pub fn has_expired(&self, now_ms: u64) -> bool {
+        self.expires_ms.is_some_and(|at| (1..=now_ms).contains(&at))
+    }
+
+    /// Whether a value that was read has the expiry that a write of this value would give it, or gave it earlier.
+    pub fn expires_as(&self, held: &Self, bucket_has_ttl: bool) -> bool {
+        match self.expires_ms {
+            Some(_) => held.expires_ms == self.expires_ms,
+            None => (held.expires_ms != Some(0)) == bucket_has_ttl,
+        }
+    }
+
+    /// The put of this value, or its add to a set.
+    pub fn put(self, bucket: &Bucket, key: &[u8], value_type: ValueType) -> Put {
+        let Self {
+            bytes,
+            attributes:
+                Attributes {
+                    content_type,
+                    metadata,
+                },
+            expires_ms,
+        } = self;
+        let put = match value_type {
+            ValueType::Bytes => bucket.put(key, bytes).content_type(content_type),
+            ValueType::Set => bucket.set(key).add(bytes),
+            ValueType::Counter => bucket.counter(key).merge(bytes),
+        };
+        let put = metadata
+            .into_iter()
+            .fold(put, |put, (name, value)| put.metadata(name, value));
+        match expires_ms {
+            None => put,
+            Some(0) => put.no_expiry(),
+            Some(at) => put.expires_at(time_of(at)),
+        }
+    }
+}
+
+impl From<Value> for ItemValue {
+    fn from(
+        Value {
+            bytes,
+            attributes,
+            expires,
+        }: Value,
+    ) -> Self {
+        Self {
+            bytes,
+            attributes,
+            expires_ms: Some(expires.map_or(0, ms_of)),
+        }
+    }
+}
+
+/// The milliseconds since 1970.
+pub fn ms_of(time: SystemTime) -> u64 {
+    u64::try_from(
+        time.duration_since(UNIX_EPOCH)
+            .unwrap_or_default()
+            .as_millis(),
+    )
+    .unwrap_or(u64::MAX)
+}
+
+pub fn time_of(ms: u64) -> SystemTime {
+    UNIX_EPOCH + Duration::from_millis(ms)
+}
+
+/// The cluster time; zero while it is unknown, so that the nodes alone decide what has expired.
+pub fn now_ms(client: &Client) -> u64 {
+    client.cluster_time().map_or(0, ms_of)
+}
+
+/// Splits a difference into increments of 64 bits. There is at least one, so that a total of zero creates its key.
+pub fn increments(mut difference: i128) -> Vec<i64> {
+    let mut steps = Vec::new();
+    while steps.is_empty() || difference != 0 {
+        let limit = if difference < 0 { i64::MIN } else { i64::MAX };
+        let step = i64::try_from(difference).unwrap_or(limit);
+        steps.push(step);
+        difference -= i128::from(step);
+    }
+    steps
+}

@@ -1,0 +1,42 @@
+//! Backup and restore (docs/BACKUP.md, decisions 80 and 89).
+//!
+//! ```text
+//!   backup:          nodes ─► prepare (hints, repair) ─► create ─► slice_reader ─► repository ─► Storage
+//!   restore:         repository ─► verify ─► restore ─► slice_writer ─► every owner of a new cluster
+//!   restore_bucket:  repository ─► verify ─► puts with new dots ─► a running cluster
+//! ```
+//!
+//! The crate prints nothing, and asks its [`Host`] for the date. `manifest`, `slice_index`, `leaves` and `coverage`
+//! decide without IO.
+
+mod coverage;
+mod create;
+mod error;
+mod host;
+mod item_value;
+mod leaves;
+mod manifest;
+mod meter;
+mod nodes;
+mod prepare;
+mod prune;
+mod repository;
+mod restore;
+mod restore_bucket;
+mod slice_index;
+mod slice_reader;
+mod slice_writer;
+mod verify;
+
+pub use create::{BackupOptions, create};
+pub use error::BackupError;
+pub use host::{Event, Files, Host, Storage};
+pub use item_value::{ItemValue, increments, ms_of, now_ms, time_of};
+pub use manifest::{Manifest, Summary};
+pub use meter::Totals;
+pub use nodes::Target;
+pub use prune::{PruneOptions, Pruned, delete, prune};
+pub use repository::Repository;
+pub use restore::{RestoreOptions, Restored, restore};
+pub use restore_bucket::{restore_bucket, values_of};
+pub use verify::{Gap, verify};

@@ -1,0 +1,289 @@
+//! The restore of one bucket into a running cluster. Its values are written as a client writes them, with new dots:
+//! tombstone GC may have closed the origins of the backup's dots (decision 89).
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use cartwheel::bucket::{Bucket, ValueType};
+use cartwheel::crdt::counter;
+use cartwheel::merkle::leaf_of;
+use cartwheel::message::client::{ErrorKind, RequestError};
+use cartwheel::time::WallTime;
+use cartwheel::transfer::Page;
+use cartwheel::version::{ConflictRule, Record};
+use cartwheel_client::{Client, Context, Error};
+use futures::{StreamExt, TryStreamExt, stream};
+
+use crate::error::BackupError;
+use crate::item_value::{ItemValue, increments, now_ms, time_of};
+use crate::manifest::Manifest;
+use crate::meter::{Meter, Totals};
+use crate::nodes::Target;
+use crate::repository::Repository;
+use crate::restore::{RestoreOptions, Restored};
+use crate::slice_index::{Segment, SliceIndex};
+use crate::verify::intact_part;
+
+const KEYS_AT_ONCE: usize = 32;
+
+/// The client retries a write for this long, which outlasts the restart of a node.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
+const RETRIES: u32 = 100;
+
+/// The keys that may be refused before the restore stops.
+const FAILURES_MAX: u64 = 100;
+
+/// Writes the keys of the backup's bucket `name` into the bucket `new_name`, which is created, or must be empty.
+pub async fn restore_bucket(
+    target: &Target<'_>,
+    repository: &Repository,
+    manifest: &Manifest,
+    (name, new_name): (&str, &str),
+    options: &RestoreOptions,
+) -> Result<Restored, BackupError> {
+    let original = bucket_in(manifest, name)?;
+    let client = (target.builder)()
+        .timeout(WRITE_TIMEOUT)
+        .retries(RETRIES)
+        .build()
+        .await?;
+    let policy = Bucket {
+        name: new_name.to_owned(),
+        ..original.clone()
+    };
+    // The first check refuses before the long verification, and the second gives a current answer.
+    check_target(target.client, &policy).await?;
+    let of_bucket = Manifest {
+        buckets: vec![original.clone()],
+        ..manifest.without(|index, _| index.n != original.n)
+    };
+    let (manifest, gaps) =
+        intact_part(repository, &of_bucket, options.rate, options.is_partial).await?;
+    if !check_target(target.client, &policy).await? {
+        target.client.create_bucket(policy.clone()).await?;
+    }
+    let totals = write_keys(&client, repository, &manifest, (original, &policy), options).await?;
+    Ok(Restored {
+        totals,
+        gaps,
+        users: Vec::new(),
+    })
+}
+
+async fn write_keys(
+    client: &Client,
+    repository: &Repository,
+    manifest: &Manifest,
+    (original, policy): (&Bucket, &Bucket),
+    options: &RestoreOptions,
+) -> Result<Totals, BackupError> {
+    let meter = Meter::start(
+        &*repository.host,
+        "restore",
+        manifest.segments().count(),
+        options.rate,
+    );
+    let (mut totals, mut failed, bucket) = (Totals::default(), 0, policy.name.clone());
+    for segment in manifest.segments() {
+        let keys = read(
+            repository,
+            manifest,
+            original,
+            segment,
+            WallTime(now_ms(client)),
+        )
+        .await?;
+        let writes = stream::iter(keys).map(async |(key, values)| {
+            let bytes = key.len() + values.iter().map(|value| value.bytes.len()).sum::<usize>();
+            meter.pace(bytes).await;
+            let written = write(&client.bucket(&policy.name), policy, &key, values).await;
+            written
+                .map(|()| bytes as u64)
+                .map_err(|cause| (key.escape_ascii().to_string(), Box::new(cause)))
+        });
+        let mut writes = writes.buffer_unordered(KEYS_AT_ONCE);
+        while let Some(written) = writes.next().await {
+            match written {
+                Ok(bytes) => {
+                    totals += Totals {
+                        records: 1,
+                        bytes,
+                        ..Totals::default()
+                    }
+                }
+                Err((key, cause)) if failed < FAILURES_MAX && is_of_one_key(&cause, policy) => {
+                    failed += 1;
+                    repository.note(&format!("the key {key} was not restored: {cause}"));
+                }
+                Err((key, cause)) => return Err(BackupError::Interrupted { bucket, key, cause }),
+            }
+        }
+        meter.step();
+    }
+    if failed > 0 {
+        return Err(BackupError::KeysFailed { bucket, failed });
+    }
+    Ok(totals)
+}
+
+/// All keys of a backup's bucket, with the values that have not expired at `now`. A counter has its total as text.
+pub async fn values_of(
+    repository: &Repository,
+    manifest: &Manifest,
+    name: &str,
+    now: WallTime,
+) -> Result<Vec<(Bytes, Vec<ItemValue>)>, BackupError> {
+    let bucket = bucket_in(manifest, name)?;
+    let segments = stream::iter(manifest.segments().filter(|(index, _)| index.n == bucket.n));
+    segments
+        .then(|segment| read(repository, manifest, bucket, segment, now))
+        .try_concat()
+        .await
+}
+
+fn bucket_in<'a>(manifest: &'a Manifest, name: &str) -> Result<&'a Bucket, BackupError> {
+    manifest
+        .buckets
+        .iter()
+        .find(|bucket| bucket.name == name)
+        .ok_or_else(|| BackupError::UnknownBucket {
+            backup: manifest.id.clone(),
+            bucket: name.to_owned(),
+            known: Vec::from_iter(manifest.buckets.iter().map(|bucket| &*bucket.name)).join(", "),
+        })
+}
+
+/// Refuses a bucket that has keys, since old values would become siblings of newer ones. Returns whether it exists.
+async fn check_target(client: &Client, policy: &Bucket) -> Result<bool, BackupError> {
+    let bucket = policy.name.clone();
+    match client
+        .buckets()
+        .await?
+        .into_iter()
+        .find(|own| own.name == bucket)
+    {
+        None => Ok(false),
+        Some(own) if (own.value_type, own.conflict) != (policy.value_type, policy.conflict) => {
+            Err(BackupError::BucketDiffers { bucket })
+        }
+        Some(_)
+            if client
+                .bucket(&bucket)
+                .keys()
+                .boxed_local()
+                .try_next()
+                .await?
+                .is_some() =>
+        {
+            Err(BackupError::BucketNotEmpty { bucket })
+        }
+        Some(_) => Ok(true),
+    }
+}
+
+async fn read(
+    repository: &Repository,
+    manifest: &Manifest,
+    bucket: &Bucket,
+    (index, segment): (&SliceIndex, &Segment),
+    now: WallTime,
+) -> Result<Vec<(Bytes, Vec<ItemValue>)>, BackupError> {
+    let (packed, bits) = (
+        repository.read_segment(segment).await?,
+        manifest.partition_bits,
+    );
+    let mut keys = Vec::new();
+    for (key, record) in Page::unpack(&packed, index.slice(), bits)
+        .map_err(|cause| repository.damaged(&segment.file, cause))?
+    {
+        if key.bucket() == bucket.id && segment.current.contains(leaf_of(key.hash(), bits)) {
+            let record = Record::decode(&record)
+                .map_err(|cause| repository.damaged(&segment.file, cause))?;
+            keys.push((key.key(), values(&record, bucket.value_type, now)));
+        }
+    }
+    keys.retain(|(_, values)| !values.is_empty());
+    Ok(keys)
+}
+
+fn values(record: &Record, value_type: ValueType, now: WallTime) -> Vec<ItemValue> {
+    if value_type == ValueType::Counter {
+        let total = |total: i128| ItemValue {
+            bytes: total.to_string().into(),
+            expires_ms: counter::expiry(record, now),
+            ..ItemValue::default()
+        };
+        return Vec::from_iter(counter::total(record, now).map(total));
+    }
+    let mut values: Vec<ItemValue> = record
+        .visible(now)
+        .filter_map(ItemValue::of_version)
+        .collect();
+    // An element expires as its last add says. Zero, which is never, sorts last.
+    values.sort_by_key(|value| value.expires_ms.unwrap_or(0).wrapping_sub(1));
+    values
+}
+
+async fn write(
+    bucket: &cartwheel_client::Bucket,
+    policy: &Bucket,
+    key: &[u8],
+    values: Vec<ItemValue>,
+) -> Result<(), Error> {
+    let mut context = Context::default();
+    // Such a bucket refuses a second put without a context, so all siblings replace one first value.
+    if let ([first, _, ..], ConflictRule::Refuse) = (&values[..], policy.conflict) {
+        context = first
+            .clone()
+            .put(bucket, key, policy.value_type)
+            .await?
+            .context;
+    }
+    for value in values {
+        match policy.value_type {
+            ValueType::Counter => write_total(bucket, key, &value).await?,
+            ValueType::Set => drop(value.put(bucket, key, ValueType::Set).await?),
+            // A client's write is newer than the backup, whatever the stamps say.
+            ValueType::Bytes if policy.conflict == ConflictRule::Lww => match value
+                .put(bucket, key, ValueType::Bytes)
+                .if_absent()
+                .await
+            {
+                Err(error)
+                    if !matches!(error.refusal(), Some(RequestError::ConditionFailed { .. })) =>
+                {
+                    return Err(error);
+                }
+                _ => {}
+            },
+            ValueType::Bytes => drop(
+                value
+                    .put(bucket, key, ValueType::Bytes)
+                    .context(&context)
+                    .await?,
+            ),
+        }
+    }
+    Ok(())
+}
+
+async fn write_total(
+    bucket: &cartwheel_client::Bucket,
+    key: &[u8],
+    total: &ItemValue,
+) -> Result<(), Error> {
+    for delta in increments(String::from_utf8_lossy(&total.bytes).parse().unwrap_or(0)) {
+        let increment = bucket.counter(key).add(delta);
+        match total.expires_ms {
+            None | Some(0) => increment.no_expiry().await?,
+            Some(at) => increment.expires_at(time_of(at)).await?,
+        };
+    }
+    Ok(())
+}
+
+/// Whether the other keys can still be written: the key exceeds a limit, or is a counter whose increment is in doubt.
+fn is_of_one_key(error: &Error, policy: &Bucket) -> bool {
+    matches!(error.kind(), ErrorKind::FixRequest | ErrorKind::Conflict)
+        || policy.value_type == ValueType::Counter && error.outcome_is_unknown()
+}

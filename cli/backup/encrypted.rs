@@ -1,0 +1,159 @@
+//! A storage whose files are encrypted with age (age-encryption.org/v1), and authenticated.
+//!
+//! Anyone who knows the public key can write an age file. So each plaintext ends with an HMAC-SHA256 of the file's name
+//! and content, under the secret key: nobody else can forge a manifest, or give an old one a newer name.
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use age::secrecy::ExposeSecret;
+use age::{DecryptError, pq};
+use bytes::Bytes;
+use cartwheel_backup::{Files, Storage};
+use futures::future::LocalBoxFuture;
+use ring::hmac;
+use tokio::task::spawn_blocking;
+
+const TAG_LEN: usize = 32;
+
+pub struct Encrypted {
+    storage: Rc<dyn Storage>,
+    key: Arc<Key>,
+}
+
+struct Key {
+    identity: pq::Identity,
+    recipient: pq::Recipient,
+    authentication: hmac::Key,
+}
+
+/// Writes a new key file, and never replaces one.
+pub fn create_key(path: &Path) -> io::Result<()> {
+    let mut file = File::options()
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(path)?;
+    let key = pq::Identity::generate().to_string();
+    writeln!(
+        file,
+        "# The key of Cartwheel backups. Without it, they can't be restored.\n{}",
+        key.expose_secret()
+    )?;
+    file.sync_all()?;
+    File::open(path.with_file_name("."))?.sync_all()
+}
+
+impl Encrypted {
+    pub fn open(storage: Rc<dyn Storage>, key_file: &Path) -> io::Result<Self> {
+        let text = fs::read_to_string(key_file)?;
+        let lines: Vec<&str> = text
+            .lines()
+            .map(str::trim)
+            .filter(|line| !line.is_empty() && !line.starts_with('#'))
+            .collect();
+        let identity: Option<pq::Identity> = <[&str; 1]>::try_from(lines)
+            .ok()
+            .and_then(|[line]| line.parse().ok());
+        let identity = identity
+            .ok_or_else(|| io::Error::other("it must hold one key of `cartwheel backup key`"))?;
+        let authentication = hmac::Key::new(
+            hmac::HMAC_SHA256,
+            identity.to_string().expose_secret().as_bytes(),
+        );
+        Ok(Self {
+            storage,
+            key: Arc::new(Key {
+                recipient: identity.to_public(),
+                identity,
+                authentication,
+            }),
+        })
+    }
+}
+
+impl Storage for Encrypted {
+    fn read<'a>(&'a self, file: &'a str) -> LocalBoxFuture<'a, io::Result<Bytes>> {
+        Box::pin(async move {
+            let (sealed, key, file) = (
+                self.storage.read(file).await?,
+                Arc::clone(&self.key),
+                file.to_owned(),
+            );
+            spawn_blocking(move || key.open(&file, &sealed)).await?
+        })
+    }
+
+    fn write<'a>(&'a self, file: &'a str, bytes: Bytes) -> LocalBoxFuture<'a, io::Result<u64>> {
+        Box::pin(async move {
+            let (key, name) = (Arc::clone(&self.key), file.to_owned());
+            self.storage
+                .write(file, spawn_blocking(move || key.seal(&name, bytes)).await??)
+                .await
+        })
+    }
+
+    fn remove<'a>(&'a self, file: &'a str) -> LocalBoxFuture<'a, io::Result<()>> {
+        self.storage.remove(file)
+    }
+
+    fn list<'a>(&'a self, folder: &'a str) -> LocalBoxFuture<'a, io::Result<Files>> {
+        self.storage.list(folder)
+    }
+}
+
+impl Key {
+    fn seal(&self, file: &str, bytes: Bytes) -> io::Result<Bytes> {
+        let tag = self.tag(file, &bytes);
+        let mut plaintext = Vec::from(bytes);
+        plaintext.extend_from_slice(tag.as_ref());
+        Ok(age::encrypt(&self.recipient, &plaintext)
+            .map_err(io::Error::other)?
+            .into())
+    }
+
+    fn open(&self, file: &str, sealed: &[u8]) -> io::Result<Bytes> {
+        let mut content = match age::decrypt(&self.identity, sealed) {
+            Ok(plaintext) => Bytes::from(plaintext),
+            // A manifest is read first. As damage it would be skipped, and a backup with a wrong key would go on.
+            Err(DecryptError::NoMatchingKeys) if file.starts_with("manifests/") => {
+                return Err(io::Error::other(
+                    "it was encrypted with another key; if the key is right, the file is damaged: remove it with `cartwheel backup delete`",
+                ));
+            }
+            Err(_) if sealed.starts_with(b"cartwheel-backup-") => {
+                return Err(io::Error::other(
+                    "it is not encrypted: leave out --key-file, or give encrypted backups a target of their own",
+                ));
+            }
+            Err(_) => {
+                return Err(io::Error::new(
+                    ErrorKind::InvalidData,
+                    "it does not decrypt",
+                ));
+            }
+        };
+        let tag = content.split_off(content.len().saturating_sub(TAG_LEN));
+        // Comparing the tags of the two tags takes constant time.
+        let expected = hmac::sign(&self.authentication, self.tag(file, &content).as_ref());
+        match hmac::verify(&self.authentication, &tag, expected.as_ref()) {
+            Ok(()) => Ok(content),
+            Err(_) => Err(io::Error::new(
+                ErrorKind::InvalidData,
+                "it was not written under this name with this key",
+            )),
+        }
+    }
+
+    fn tag(&self, file: &str, content: &[u8]) -> hmac::Tag {
+        let mut context = hmac::Context::with_key(&self.authentication);
+        [&(file.len() as u64).to_be_bytes(), file.as_bytes(), content]
+            .into_iter()
+            .for_each(|part| context.update(part));
+        context.sign()
+    }
+}

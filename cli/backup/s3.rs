@@ -1,0 +1,82 @@
+//! A repository under a prefix of an S3 bucket.
+
+use std::io;
+
+use bytes::Bytes;
+use cartwheel_backup::{Files, Storage};
+use futures::future::LocalBoxFuture;
+use futures::{TryFutureExt, TryStreamExt};
+use object_store::aws::{AmazonS3, AmazonS3Builder};
+use object_store::path::Path;
+use object_store::prefix::PrefixStore;
+use object_store::{GetResult, ObjectStore, ObjectStoreExt, RetryConfig};
+
+use super::s3_requests::{PatientConnector, root_cause};
+
+pub struct S3(PrefixStore<AmazonS3>);
+
+impl S3 {
+    /// Opens `BUCKET/PREFIX`. The endpoint and the credentials come from the `AWS_*` variables.
+    pub fn open(location: &str) -> io::Result<Self> {
+        let (bucket, prefix) = location.split_once('/').unwrap_or((location, ""));
+        // The connector retries.
+        let once = RetryConfig {
+            max_retries: 0,
+            ..RetryConfig::default()
+        };
+        let store = AmazonS3Builder::from_env()
+            .with_bucket_name(bucket)
+            .with_retry(once)
+            .with_http_connector(PatientConnector);
+        Ok(Self(PrefixStore::new(
+            store.build().map_err(plain)?,
+            Path::parse(prefix).map_err(io::Error::other)?,
+        )))
+    }
+}
+
+impl Storage for S3 {
+    fn read<'a>(&'a self, file: &'a str) -> LocalBoxFuture<'a, io::Result<Bytes>> {
+        Box::pin(async move {
+            self.0
+                .get(&file.into())
+                .and_then(GetResult::bytes)
+                .await
+                .map_err(plain)
+        })
+    }
+
+    fn write<'a>(&'a self, file: &'a str, bytes: Bytes) -> LocalBoxFuture<'a, io::Result<u64>> {
+        let len = bytes.len() as u64;
+        Box::pin(async move {
+            self.0
+                .put(&file.into(), bytes.into())
+                .await
+                .map(|_| len)
+                .map_err(plain)
+        })
+    }
+
+    fn remove<'a>(&'a self, file: &'a str) -> LocalBoxFuture<'a, io::Result<()>> {
+        Box::pin(async move {
+            match self.0.delete(&file.into()).await {
+                Err(object_store::Error::NotFound { .. }) => Ok(()),
+                removed => removed.map_err(plain),
+            }
+        })
+    }
+
+    fn list<'a>(&'a self, folder: &'a str) -> LocalBoxFuture<'a, io::Result<Files>> {
+        let files = self
+            .0
+            .list(Some(&folder.into()))
+            .map_ok(|file| (file.location.to_string(), file.size));
+        Box::pin(async move { files.try_collect().await.map_err(plain) })
+    }
+}
+
+/// The innermost cause of an error, without the URL and the layers of object_store around it.
+fn plain(error: object_store::Error) -> io::Error {
+    let cause = root_cause(&error).replace('\n', " ");
+    io::Error::new(io::Error::from(error).kind(), cause)
+}
