@@ -9,6 +9,7 @@ use clap::{Args, Command as Words, CommandFactory, FromArgMatches, Parser};
 
 use crate::commands::Command;
 use crate::endpoint::Endpoint;
+use crate::examples::with_examples;
 use crate::output::Format;
 use crate::whole_number;
 
@@ -21,7 +22,7 @@ const ENDPOINTS: &str = "CARTWHEEL_ENDPOINTS";
 /// ("quorum unreachable" included) or failed locally, or an import that skipped values; 4 no node
 /// reachable, or no reply before the timeout.
 #[derive(Debug, Parser)]
-#[command(name = "cartwheel", version, max_term_width = 100)]
+#[command(name = "cartwheel", version, max_term_width = 80)]
 pub struct Arguments {
     /// Output format: a table for people, or one line of JSON for scripts
     #[arg(short, long, global = true, value_name = "FORMAT")]
@@ -33,7 +34,7 @@ pub struct Arguments {
 impl Arguments {
     /// Parses a command line. Invalid arguments end the process, as `--help` does.
     pub fn from_words(words: impl IntoIterator<Item = OsString>) -> Self {
-        let mut command = without_empty_variables(Self::command());
+        let mut command = with_examples(without_empty_variables(Self::command()), "cartwheel");
         let words: Vec<_> = words.into_iter().collect();
         let mut matches = match command.clone().try_get_matches_from(&words) {
             Ok(matches) => matches,
@@ -77,6 +78,7 @@ pub struct Target {
     /// Client addresses of the cluster's nodes, as HOST:PORT; if one does not reply, the next is tried
     #[arg(
         long = "endpoint",
+help_heading = "Connection",
         global = true,
         env = ENDPOINTS,
         value_name = "ADDRESS",
@@ -87,6 +89,7 @@ pub struct Target {
     /// Timeout of a request with its retries, in milliseconds
     #[arg(
         long = "timeout",
+help_heading = "Connection",
         global = true,
         value_name = "MS",
         default_value_t = 5000,
@@ -178,6 +181,29 @@ mod tests {
         ] {
             let words = ["cartwheel"].into_iter().chain(line.split(' '));
             assert!(Arguments::try_parse_from(words).is_err(), "{line}");
+        }
+    }
+
+    #[test]
+    fn every_help_page_fits_a_terminal_and_has_examples_that_parse() {
+        let mut root = with_examples(Arguments::command(), "cartwheel")
+            .term_width(80)
+            .disable_help_subcommand(true);
+        root.build();
+        let mut pages = vec![root];
+        while let Some(mut page) = pages.pop() {
+            let help = page.render_long_help().to_string();
+            let is_wrapped = |line: &str| line.chars().count() <= 80 || line.starts_with("Usage:");
+            assert!(help.lines().all(is_wrapped), "{help}");
+            let examples = help.split_once("Examples:\n").unwrap().1.trim();
+            assert!(!examples.is_empty(), "{help}");
+            for line in examples.lines() {
+                let words = line
+                    .split_whitespace()
+                    .take_while(|word| !["<", ">", "|"].contains(word));
+                assert!(Arguments::try_parse_from(words).is_ok(), "{line}");
+            }
+            pages.extend(page.get_subcommands().cloned());
         }
     }
 }

@@ -1,11 +1,16 @@
 //! A cluster's certificate authority (CA), and the certificates that it signs. Keys are ECDSA P-256.
 
 use std::fs::{self, DirBuilder};
+use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 
 use cartwheel::node::NodeId;
+use cartwheel_client::rustls::pki_types::{CertificateDer, UnixTime, pem::PemObject};
+use cartwheel_client::rustls::server::WebPkiClientVerifier;
+use cartwheel_client::rustls::{self, RootCertStore};
 use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
+use rcgen::PublicKeyData;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, Issuer, KeyPair,
     KeyUsagePurpose,
@@ -14,6 +19,7 @@ use time::{Duration, OffsetDateTime};
 
 use crate::failure::Failure;
 use crate::files;
+use crate::output;
 
 /// The default validity of the certificate of a node or user.
 pub const DAYS: u16 = 365;
@@ -24,6 +30,7 @@ const CA_DAYS: u16 = 3650;
 const BACKDATED: Duration = Duration::days(1);
 
 pub struct Authority {
+    /// The text of `ca.crt`.
     certificate: String,
     issuer: Issuer<'static, KeyPair>,
 }
@@ -52,7 +59,7 @@ impl Authority {
         })
     }
 
-    /// Opens a CA. The first certificate of `ca.crt` signs; all its certificates are copied beside each new one.
+    /// Opens a CA. Of the certificates in `ca.crt`, that of `ca.key` signs; all are copied beside each new certificate.
     pub fn open(directory: &Path) -> Result<Self, Failure> {
         let read = |name| {
             let path = directory.join(name);
@@ -62,9 +69,27 @@ impl Authority {
                 cause,
             })
         };
-        let (certificate, key) = (read("ca.crt")?, KeyPair::from_pem(&read("ca.key")?)?);
+        let (certificate, path) = (read("ca.crt")?, directory.join("ca.key"));
+        let unusable = |cause: String| Failure::File {
+            action: "use",
+            path: path.clone(),
+            cause: io::Error::other(cause),
+        };
+        let key = KeyPair::from_pem(&read("ca.key")?).map_err(|_| {
+            unusable(format!(
+                "it is no unencrypted PKCS#8 key with its public key: replace it with the new.key of `openssl ec -in {} | openssl pkey -out new.key`",
+                path.display()
+            ))
+        })?;
+        let has_key = |der: &CertificateDer<'_>| {
+            der.windows(key.der_bytes().len())
+                .any(|bytes| bytes == key.der_bytes())
+        };
+        let own = certificates(&certificate).into_iter().find(has_key);
+        let own =
+            own.ok_or_else(|| unusable("it is the key of no certificate in ca.crt".to_owned()))?;
         Ok(Self {
-            issuer: Issuer::from_ca_cert_pem(&certificate, key)?,
+            issuer: Issuer::from_ca_cert_der(&own, key)?,
             certificate,
         })
     }
@@ -104,16 +129,65 @@ impl Authority {
         directory: &Path,
     ) -> Result<(), Failure> {
         let key = KeyPair::generate()?;
-        let certificate = params.signed_by(&key, &self.issuer)?.pem();
+        let certificate = params.signed_by(&key, &self.issuer)?;
+        self.verify(certificate.der())
+            .map_err(Failure::Unverifiable)?;
+        let (certificate, trusted) = (
+            certificate.pem(),
+            self.with_trusted(&directory.join("ca.crt")),
+        );
         write(
             directory,
             &[
-                ("ca.crt", &self.certificate),
+                ("ca.crt", &trusted),
                 (key_file, &key.serialize_pem()),
                 (certificate_file, &certificate),
             ],
         )
     }
+
+    /// Verifies a new certificate as a node will. Rcgen 0.14 loses a repeated part of the CA's name, such as a second DC.
+    fn verify(&self, certificate: &CertificateDer<'_>) -> Result<(), rustls::Error> {
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(certificates(&self.certificate));
+        #[allow(
+            deprecated,
+            reason = "ring lacks post-quantum key exchange, which a verification does not use"
+        )]
+        let provider = rustls::crypto::ring::default_provider();
+        let verifier =
+            WebPkiClientVerifier::builder_with_provider(roots.into(), provider.into()).build();
+        let verifier = verifier.map_err(|cause| rustls::Error::General(cause.to_string()))?;
+        verifier
+            .verify_client_cert(certificate, &[], UnixTime::now())
+            .map(drop)
+    }
+
+    /// The text of `ca.crt` together with the CAs that an earlier file trusts: a rotation may still need them.
+    fn with_trusted(&self, earlier: &Path) -> String {
+        let text = fs::read_to_string(earlier).unwrap_or_default();
+        let (trusted, own) = (certificates(&text), certificates(&self.certificate));
+        let others = trusted.iter().filter(|ca| !own.contains(ca)).count();
+        if others == 0 {
+            return self.certificate.clone();
+        }
+        output::note(&format!(
+            "{} keeps {}: replace the file once a rotation has ended",
+            earlier.display(),
+            output::counted(others, "other CA")
+        ));
+        if own.iter().all(|ca| trusted.contains(ca)) {
+            text
+        } else {
+            format!("{}\n{text}", self.certificate.trim_end())
+        }
+    }
+}
+
+fn certificates(pem: &str) -> Vec<CertificateDer<'static>> {
+    CertificateDer::pem_slice_iter(pem.as_bytes())
+        .flatten()
+        .collect()
 }
 
 fn params(
@@ -155,7 +229,7 @@ pub fn write(directory: &Path, texts: &[(&str, &str)]) -> Result<(), Failure> {
 /// Refuses to replace a file, which may hold the only copy of a secret.
 pub fn refuse_existing(path: &Path) -> Result<(), Failure> {
     if path.exists() {
-        let cause = std::io::Error::other("it exists: remove it, or name another --dir");
+        let cause = io::Error::other("it exists: remove it, or name another --dir");
         return Err(Failure::File {
             action: "create",
             path: path.to_owned(),

@@ -16,13 +16,19 @@ const PASSWORD: &str = "CARTWHEEL_PASSWORD";
 #[derive(Clone, Debug, Args)]
 pub struct Credentials {
     /// Connect with TLS: a directory with ca.crt, and with client.crt and client.key to log in by certificate
-    #[arg(long, global = true, env = "CARTWHEEL_TLS", value_name = "DIR", value_hint = ValueHint::DirPath)]
+    #[arg(long, global = true, help_heading = "Connection", env = "CARTWHEEL_TLS", value_name = "DIR", value_hint = ValueHint::DirPath)]
     tls: Option<PathBuf>,
     /// Log in with a password, from --password-file, CARTWHEEL_PASSWORD or a prompt
-    #[arg(long, global = true, env = "CARTWHEEL_USER", value_name = "NAME")]
+    #[arg(
+        long,
+        global = true,
+        help_heading = "Connection",
+        env = "CARTWHEEL_USER",
+        value_name = "NAME"
+    )]
     user: Option<String>,
     /// File whose first line is the password of --user
-    #[arg(long, global = true, env = "CARTWHEEL_PASSWORD_FILE", value_name = "FILE", value_hint = ValueHint::FilePath)]
+    #[arg(long, global = true, help_heading = "Connection", env = "CARTWHEEL_PASSWORD_FILE", value_name = "FILE", value_hint = ValueHint::FilePath)]
     password_file: Option<PathBuf>,
     #[arg(skip)]
     loaded: Arc<OnceLock<Loaded>>,

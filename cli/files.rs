@@ -12,13 +12,13 @@ const OWNER_ONLY: u32 = 0o600;
 pub fn replace(path: &Path, text: &str) -> io::Result<()> {
     let mut fresh = path.as_os_str().to_owned();
     fresh.push(".new");
-    let mut options = OpenOptions::new();
-    options
+    // Only an exclusive creation follows no symbolic link. A file that can't be removed makes the creation fail.
+    let _ = fs::remove_file(&fresh);
+    let mut file = OpenOptions::new()
         .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(OWNER_ONLY);
-    let mut file = options.open(&fresh)?;
+        .create_new(true)
+        .mode(OWNER_ONLY)
+        .open(&fresh)?;
     file.write_all(text.as_bytes())?;
     file.sync_all()?;
     fs::rename(&fresh, path)?;
@@ -27,5 +27,9 @@ pub fn replace(path: &Path, text: &str) -> io::Result<()> {
 
 /// Opens a file for appending.
 pub fn append(path: &Path) -> io::Result<File> {
-    OpenOptions::new().append(true).create(true).open(path)
+    OpenOptions::new()
+        .append(true)
+        .create(true)
+        .custom_flags(nix::libc::O_NOFOLLOW)
+        .open(path)
 }

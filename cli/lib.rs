@@ -23,6 +23,7 @@ mod confirmation;
 mod connection;
 mod credentials;
 mod endpoint;
+mod examples;
 mod failure;
 mod failure_kind;
 mod files;

@@ -1,4 +1,5 @@
-//! Collects the status of every member. A member counts as "up" if it replies at its client address.
+//! Collects the status of every member. A member counts as "up" if it serves, and replies at its client address or to
+//! the node that the command has reached.
 
 use std::time::{Duration, Instant};
 
@@ -13,6 +14,7 @@ use cartwheel_client::{Client, Error};
 use crate::arguments::Target;
 use crate::failure::Failure;
 use crate::members::{self, Reply, described};
+use crate::output;
 use crate::usage_error::UsageError;
 
 /// The cluster as one node describes it, with the reply of each member.
@@ -29,6 +31,8 @@ pub struct Surveyed {
     pub status: Result<StatusDescription, String>,
     /// The member's request rate; `None` if the rate was not measured.
     pub requests_per_second: Option<u64>,
+    /// Why the member did not reply at its client address, if its status comes from another node.
+    pub unreachable: Option<String>,
 }
 
 /// A node's status, and the request rate measured just before that status.
@@ -40,13 +44,31 @@ impl Survey {
         let client = target.connect().await?;
         let (cluster, ring) = (client.cluster().await?, client.ring().await?);
         let buckets = client.buckets().await?;
-        let members = ask(target, &cluster, &ring, window).await;
+        let mut members = ask(target, &cluster, &ring, window).await;
+        ask_through(&client, &mut members).await;
         Ok(Self {
             cluster,
             ring,
             buckets,
             members,
         })
+    }
+
+    /// Names the members that are up, but can't be reached from this machine.
+    pub fn note_unreachable(&self) {
+        for Surveyed {
+            member,
+            unreachable,
+            ..
+        } in &self.members
+        {
+            if let Some(cause) = unreachable {
+                output::note(&format!(
+                    "{} is reported by another node, since it can't be reached from here: {cause}",
+                    member.node
+                ));
+            }
+        }
     }
 
     pub fn health(&self) -> Health {
@@ -94,6 +116,29 @@ pub async fn ask(
     replies.into_iter().map(Surveyed::from).collect()
 }
 
+/// Gets the status of the silent members from a node that replies: behind a tunnel or a proxy, no other is reachable.
+async fn ask_through(client: &Client, members: &mut [Surveyed]) {
+    if members.iter().all(|member| member.status.is_ok()) {
+        return;
+    }
+    let relayed = client
+        .ask(&cartwheel::message::client::Survey {})
+        .await
+        .unwrap_or_default();
+    for status in relayed
+        .into_iter()
+        .filter_map(|member| member.status)
+        .filter(|status| status.is_serving)
+    {
+        if let Some(silent) = members
+            .iter_mut()
+            .find(|own| own.member.node == status.node && own.status.is_err())
+        {
+            silent.unreachable = std::mem::replace(&mut silent.status, Ok(status)).err();
+        }
+    }
+}
+
 async fn sample(client: &Client, window: Option<Duration>) -> Result<Sample, Error> {
     let Some(window) = window else {
         return Ok((client.status().await?, None));
@@ -115,6 +160,7 @@ async fn sample(client: &Client, window: Option<Duration>) -> Result<Sample, Err
 impl From<Reply<Sample>> for Surveyed {
     fn from(Reply { member, outcome }: Reply<Sample>) -> Self {
         let (status, requests_per_second) = match outcome {
+            Ok((status, _)) if !status.is_serving => (Err("it is stopping".to_owned()), None),
             Ok((status, rate)) if status.node == member.node => (Ok(status), rate),
             Ok((status, _)) => (Err(format!("{} replies at its address", status.node)), None),
             Err(error) => (Err(error.to_string()), None),
@@ -123,6 +169,7 @@ impl From<Reply<Sample>> for Surveyed {
             member,
             status,
             requests_per_second,
+            unreachable: None,
         }
     }
 }

@@ -37,7 +37,9 @@ impl Health {
         if let Some(node) = self.safe_to_stop {
             return self.check_stop(node, target, format);
         }
-        let health = connection::block_on(Survey::take(target, None))?.health();
+        let survey = connection::block_on(Survey::take(target, None))?;
+        survey.note_unreachable();
+        let health = survey.health();
         let shown = output::show(format, &HealthReport::from(&health), |_| as_text(&health));
         // Check the verdict before any output error: a closed pipe must not turn a bad verdict into success.
         if health.verdict != Verdict::Healthy {

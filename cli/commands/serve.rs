@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread::available_parallelism;
+use std::time::Duration;
 
 use cartwheel::admission::FileNeeds;
 use cartwheel::config::{Config, MemoryParts};
@@ -19,6 +20,7 @@ use serde::Serialize;
 
 use crate::configuration::{self, ConfigurationError, Setting, Sources};
 use crate::failure::Failure;
+use crate::node::FirstContact;
 use crate::node::{
     Asking, Host, LogFormat, NodeStore, ServeError, StopReason, Stopping, TlsFiles,
     divide_open_files, load, restart, start_logs,
@@ -27,9 +29,12 @@ use crate::output::{self, Format};
 
 /// Run a node until SIGINT or SIGTERM, or until it is decommissioned
 ///
+/// At a signal the node drains: it finishes its open requests, and sends clients and peers to other nodes. A second
+/// signal stops it at once.
+///
 /// Flags override environment variables (CARTWHEEL_SECTION__KEY), which override the configuration
 /// file. `config/default.toml` documents every setting.
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 pub struct Serve {
     /// Configuration file
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
@@ -159,7 +164,20 @@ impl Serve {
             NodeStore::Memory { .. } => Bootstrap::Implied,
             NodeStore::Rocks(_) => Bootstrap::No,
         };
-        let mut options = options(config, memory, extensions, store, bootstrap, &stopping);
+        let host = Arc::new(Host::new(store.file_system(&config)));
+        if self.config.as_ref().is_some_and(|file| file.is_file()) {
+            let serve = self.clone();
+            host.watch(move || serve.sources().is_ok_and(FirstContact::would_load))
+                .map_err(ServeError::from)?;
+        }
+        let mut options = options(
+            config,
+            memory,
+            extensions,
+            (store, host),
+            bootstrap,
+            &stopping,
+        );
         options.runtime.tls = tls;
         let shards = Arc::clone(&options.runtime.shards);
         let reason = until_stopped(options, memory, &mut stopping, format).await;
@@ -176,7 +194,10 @@ async fn until_stopped(
     stopping: &mut Stopping,
     format: Option<Format>,
 ) -> Result<StopReason, Failure> {
-    let id = options.config.node.id;
+    let (id, grace) = (
+        options.config.node.id,
+        Duration::from_millis(options.config.listen.drain_ms.into()),
+    );
     // Probes are answered while the node starts, which can take as long as its seeds are down.
     let http = HttpServer::start(&options.config, memory, options.runtime.tls.clone())
         .map_err(ServeError::from)?;
@@ -197,8 +218,30 @@ async fn until_stopped(
     // After a fatal error the process may restart itself, which systemd must not take for a stop.
     if !matches!(reason, StopReason::Fatal(_)) {
         notify_systemd(NotifyState::Stopping);
+        let is_planned = matches!(reason, StopReason::Asked("SIGTERM") | StopReason::Left);
+        tokio::select! {
+            biased;
+            () = drain(&node, http, if is_planned { grace } else { Duration::ZERO }) => {}
+            _ = stopping.reason() => {}
+        }
     }
     Ok(reason)
+}
+
+/// Turns unready, serves while proxies notice, and finishes the open requests: those of HTTP, of clients, and of peers.
+async fn drain(node: &Node, http: Option<HttpServer>, grace: Duration) {
+    node.turn_unready();
+    if let Some(http) = http {
+        if http.is_in_use() && !grace.is_zero() {
+            tracing::info!(
+                grace_ms = grace.as_millis(),
+                "draining: the node is unready, and serves until proxies have noticed"
+            );
+            tokio::time::sleep(grace).await;
+        }
+        http.close().await;
+    }
+    node.drain().await;
 }
 
 /// Does nothing unless systemd has started the process.
@@ -212,7 +255,7 @@ fn options(
     config: Config,
     memory: MemoryParts,
     extensions: Vec<Extension>,
-    store: &NodeStore,
+    (store, host): (&NodeStore, Arc<Host>),
     bootstrap: Bootstrap,
     stopping: &Stopping,
 ) -> NodeOptions {
@@ -230,7 +273,7 @@ fn options(
         store: store.id(),
         bootstrap,
         extensions,
-        host: Arc::new(Host::new(store.file_system(&config))),
+        host,
         fatal: stopping.fatal(),
         config,
     }

@@ -74,6 +74,20 @@ impl FirstContact {
         }))
     }
 
+    /// Whether a running node would start again with this configuration. A node without a saved reply asks its seed.
+    pub fn would_load(mut sources: Sources) -> bool {
+        if !sources.has("cluster.members") && !saved_path(&sources).exists() {
+            return sources.text_of("node", "seed").is_some();
+        }
+        let are_readable = |Config { tls, .. }: Config| {
+            !tls.is_on()
+                || [tls.ca, tls.certificate, tls.key]
+                    .iter()
+                    .all(|path| std::fs::File::open(path).is_ok())
+        };
+        Self::complete(&mut sources, Asking::Once).is_ok() && sources.load().is_ok_and(are_readable)
+    }
+
     /// Whether this is the configuration of a new node that gets its seed only on the command line.
     pub fn awaits_seed(sources: &Sources) -> bool {
         let has = |name: &str| sources.text_of("node", name).is_some();
