@@ -59,6 +59,8 @@ pub enum Feature {
     AntiEntropyAlone,
     /// Actors panic.
     Panics,
+    /// Backups, prunes, and restores of a bucket under another name.
+    Backups,
     /// A kind of fault.
     Fault(FaultKind),
 }
@@ -66,7 +68,7 @@ pub enum Feature {
 use Feature::*;
 
 /// The features that are drawn independently, each with its chance in per cent.
-const CHANCES: [(Feature, u64); 20] = [
+const CHANCES: [(Feature, u64); 21] = [
     (Values, 50),
     (Sets, 60),
     (Counters, 60),
@@ -87,6 +89,7 @@ const CHANCES: [(Feature, u64); 20] = [
     (ManyPartitions, 8),
     (TombstoneGc, 50),
     (Panics, 50),
+    (Backups, 35),
 ];
 
 /// Each of these hides the faults of the other two, so some runs have only one.
@@ -150,18 +153,24 @@ impl Features {
         self.0.extend([alone, Values, Fallbacks]);
     }
 
+    /// Removes the features that need a bucket of the typed workload if there is none, and says whether it has done so.
+    pub(crate) fn need_buckets(&mut self) -> bool {
+        let lacks_buckets = ![Sets, Counters, Files, Cache]
+            .into_iter()
+            .any(|workload| self.has(workload));
+        self.0.retain(|feature| {
+            !(lacks_buckets
+                && matches!(
+                    feature,
+                    Expiry | BucketUpdates | Truncations | BucketDeletions | Backups
+                ))
+        });
+        lacks_buckets
+    }
+
     /// Removes the features that lack another feature, or exclude another.
     fn resolve(&mut self) {
-        if ![Sets, Counters, Files, Cache]
-            .into_iter()
-            .any(|workload| self.has(workload))
-        {
-            self.0.retain(|feature| {
-                !matches!(
-                    feature,
-                    Expiry | BucketUpdates | Truncations | BucketDeletions
-                )
-            });
+        if self.need_buckets() {
             self.0.insert(Values);
         }
         for (feature, needed) in [

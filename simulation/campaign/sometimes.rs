@@ -106,4 +106,8 @@ pub(super) const SOMETIMES: &[&str] = &[
     "command: clear",
     "command: cancel",
     "command: inspection",
+    "command: backup create",
+    "command: backup prune",
+    "command: restore of a bucket",
+    "a node that has drained",
 ];

@@ -36,8 +36,10 @@ pub fn simulation(seed: u64) -> Simulation {
     simulation_with(seed, &Features::draw(seed))
 }
 
-/// The run of a seed with exactly these features.
+/// The run of a seed with these features, except for commands that would have no bucket.
 pub fn simulation_with(seed: u64, features: &Features) -> Simulation {
+    let features = &mut features.clone();
+    features.need_buckets();
     let simulation = cluster(seed, features).named("mix").at_most(secs(300));
     let mix = faults(seed, features, simulation.all_nodes());
     let (until, founding) = (mix.ends(), simulation.nodes);

@@ -9,6 +9,7 @@ use cartwheel::bucket::Bucket;
 use cartwheel::node::NodeId;
 use cartwheel_actors::Members;
 use cartwheel_client::Client;
+use cartwheel_client::ClientBuilder;
 
 use super::recorded::{RecordedClient, Recorder};
 use crate::cluster::{Addresses, MemberLists, client_address, twin_address};
@@ -126,19 +127,12 @@ impl Cluster {
         retries: u32,
         attempt_timeout: Option<Duration>,
     ) -> Client {
-        // Request ids come from it, so that no two clients may have the same.
-        let number = self.history.borrow_mut().next_client();
-        let entropy = format!("{} client {number}", self.name);
+        let entropy = self.next_entropy();
         loop {
-            let builder = Client::builder()
+            let builder = self
+                .builder_with(&entropy)
                 .endpoints(endpoints())
-                .connect(SimulatedConnect {
-                    host: self.host.clone(),
-                    wires: self.wires.clone(),
-                    tap: self.tap.clone(),
-                })
-                .retries(retries)
-                .entropy(Dice::new(self.seed, &entropy));
+                .retries(retries);
             let builder = attempt_timeout
                 .into_iter()
                 .fold(builder, |builder, timeout| builder.attempt_timeout(timeout));
@@ -148,6 +142,35 @@ impl Cluster {
                 Err(_) => tokio::time::sleep(START_EVERY).await,
             }
         }
+    }
+
+    /// A builder for the nodes that may serve.
+    pub(crate) fn builder(&self) -> ClientBuilder {
+        let endpoints = self
+            .serving()
+            .into_iter()
+            .map(|node| client_address(&self.addresses, node));
+        self.builder_with(&self.next_entropy()).endpoints(endpoints)
+    }
+
+    fn builder_with(&self, entropy: &str) -> ClientBuilder {
+        let connect = SimulatedConnect {
+            host: self.host.clone(),
+            wires: self.wires.clone(),
+            tap: self.tap.clone(),
+        };
+        Client::builder()
+            .connect(connect)
+            .entropy(Dice::new(self.seed, entropy))
+    }
+
+    /// Request ids come from it, so that no two clients may have the same.
+    fn next_entropy(&self) -> String {
+        format!(
+            "{} client {}",
+            self.name,
+            self.history.borrow_mut().next_client()
+        )
     }
 
     /// The same cluster for somebody of another name: each client of a run has its own, or two

@@ -2,6 +2,7 @@
 //! looks at everything when all are done.
 
 mod auditor;
+mod backups;
 mod cluster;
 mod last_look;
 mod layout_commands;

@@ -3,10 +3,13 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use cartwheel::message::client::Survey;
 use cartwheel::message::client::{Founding, MetadataExport, SliceLeaves, SliceRead};
 use cartwheel_client::Client;
+use futures::future::OptionFuture;
 use futures::future::join_all;
 
+use super::backups::back_up;
 use super::cluster::{ClientResult, Cluster};
 use super::layout_commands::change_layout;
 use super::metadata_commands::MetadataCommands;
@@ -64,7 +67,14 @@ pub async fn operate(
             }
         }
     });
-    join_all(operators).await;
+    let backups = OptionFuture::from(features.has(Feature::Backups).then(|| {
+        back_up(
+            cluster.named(format!("{} of backups", cluster.name())),
+            &load,
+            until,
+        )
+    }));
+    futures::join!(join_all(operators), backups);
     if features.has(Feature::Recovery) {
         recover(&cluster, &load).await;
     }
@@ -158,6 +168,7 @@ async fn inspect(cluster: &Cluster, client: &Client) {
         client.users()
     );
     let _ = futures::join!(
+        client.ask(&Survey {}),
         client.plan_layout(),
         client.layout_history(),
         client.bucket_sizes()

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel::message::client::{Condition, Explain, ExplainStep, RequestError};
-use cartwheel_client::{Bucket, Client, Context, Error, Object, Written};
+use cartwheel_client::{Bucket, Client, Context, Error, Written};
 use futures::TryStreamExt;
 
 use super::cluster::Cluster;
@@ -70,7 +70,10 @@ impl TypedClient {
         let object = object
             .inspect_err(|error| self.cluster.note(&format!("get {key}: {error}")))
             .ok()?;
-        let shows = Shows::Items(items_of(key, &object));
+        let shows = Shows::Items(items_of(
+            key,
+            object.values.iter().map(|value| &value.bytes),
+        ));
         self.cluster.happened("a typed read that was answered");
         Some((
             self.read(key, span, (shows, sees), &object.context),
@@ -234,11 +237,11 @@ impl TypedClient {
 }
 
 /// The values as text; for a counter, the numbers of the bits of its total.
-fn items_of(key: &BucketKey, object: &Object) -> Vec<String> {
-    let texts = object
-        .values
-        .iter()
-        .map(|value| String::from_utf8_lossy(&value.bytes).into_owned());
+pub(super) fn items_of<'a>(
+    key: &BucketKey,
+    values: impl Iterator<Item = &'a Bytes>,
+) -> Vec<String> {
+    let texts = values.map(|value| String::from_utf8_lossy(value).into_owned());
     if TypedBucket::of(key) != Some(TypedBucket::Counters) {
         return texts.collect();
     }

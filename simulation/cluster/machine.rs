@@ -2,6 +2,8 @@
 
 use super::clock::WallClock;
 use super::processor::Processor;
+use std::rc::Rc;
+use tokio::sync::Notify;
 
 /// What a node runs on, beside its disk.
 #[derive(Clone, Default)]
@@ -10,4 +12,6 @@ pub struct Machine {
     pub processor: Processor,
     /// What tells it the time of day.
     pub clock: WallClock,
+    /// The signal that makes a running node drain.
+    pub stop: Rc<Notify>,
 }

@@ -30,6 +30,9 @@ use crate::trace::{Trace, now};
 /// In some lives a node keeps a few records in memory, in some none.
 const CACHE_BYTES_MAX: u64 = 4_000;
 
+/// The reason of a node that ends after a drain.
+pub const DRAINED: &str = "it has drained";
+
 /// How the names of nodes' hosts begin.
 const NODE: &str = "node-";
 
@@ -152,7 +155,13 @@ async fn run(around: Habitat) -> turmoil::Result {
     };
     around.members.add(around.node, started.members.clone());
     around.trace.note(now(), &format!("{life} serves"));
-    inject_panics(&started, &life, &around).await
+    tokio::select! {
+        biased;
+        () = around.machine.stop.notified() => started.drain().await,
+        ended = inject_panics(&started, &life, &around) => return ended,
+    }
+    around.given_up.add(around.node, DRAINED);
+    std::future::pending().await
 }
 
 fn options(around: &Habitat, seed: u64, record_cache_bytes: u64) -> turmoil::Result<NodeOptions> {

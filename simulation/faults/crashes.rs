@@ -6,7 +6,7 @@ use std::time::Duration;
 use turmoil::Sim;
 
 use super::{Fault, FaultInjector, disk};
-use crate::cluster::name;
+use crate::cluster::{DRAINED, name};
 use crate::network::{Outage, Wires};
 
 /// How the reason of a node begins that ends because of its store.
@@ -46,6 +46,13 @@ impl FaultInjector {
         self.addresses.move_node(node);
     }
 
+    pub(super) fn stop(&self, node: u64) {
+        self.habitats[usize::try_from(node - 1).unwrap_or(0)]
+            .machine
+            .stop
+            .notify_waiters();
+    }
+
     /// A node that says that it can't go on is a process that has ended.
     pub(super) fn give_up(&mut self, sim: &mut Sim<'_>, node: u64, reason: &str) {
         self.trace
@@ -61,6 +68,13 @@ impl FaultInjector {
                 .happened("a lost node that has ended");
             return end_process(sim, &self.wires, &name(node));
         }
+        if reason == DRAINED {
+            self.history
+                .borrow_mut()
+                .happened("a node that has drained");
+            self.kill(sim, node);
+            return self.restart_soon(sim, node);
+        }
         // A disk that was told to fail excuses that it did, and nothing else.
         let of_the_store = reason.starts_with(STORE_FAILED);
         if of_the_store && disk(&self.disks, node).was_told_to_fail() {
@@ -74,6 +88,10 @@ impl FaultInjector {
         // What a disk has failed to sync may be gone without a power cut.
         self.lose_unsynced(sim, node);
         self.note_end(sim, node);
+        self.restart_soon(sim, node);
+    }
+
+    fn restart_soon(&mut self, sim: &Sim<'_>, node: u64) {
         let back = sim.elapsed() + Duration::from_millis(self.dice.between(50, DOWN_MS_MAX));
         let at = self.planned.partition_point(|(at, _)| *at <= back);
         self.planned.insert(at, (back, Fault::Restart(vec![node])));

@@ -149,6 +149,7 @@ impl FaultInjector {
             Fault::LoseLogs(node) => self.lose_logs(sim, *node),
             Fault::FreeSpace(node, per_cent) => self.disk(*node).store.leave_free(*per_cent),
             Fault::OpenTwice(node) => self.open_twice(sim, *node),
+            Fault::Stop(node) => self.stop(*node),
             Fault::Fail(node, operation) => self.disk(*node).fail_next(*operation),
             Fault::Corrupt { node, key, at } => self.corrupt_one(*node, key, *at),
             Fault::CorruptUnshared { node, lacking } => {

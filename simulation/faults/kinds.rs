@@ -68,11 +68,13 @@ pub enum FaultKind {
     LongClockError,
     /// Once in a run, a node fails permanently, and has to be force-removed.
     Destroy,
+    /// A node drains and stops, as at SIGTERM, and starts again.
+    Stop,
 }
 
 impl FaultKind {
     /// Every kind.
-    pub const ALL: [Self; 31] = [
+    pub const ALL: [Self; 32] = [
         Self::CrashOne,
         Self::CrashAll,
         Self::CrashMinority,
@@ -104,6 +106,7 @@ impl FaultKind {
         Self::LongOutage,
         Self::LongClockError,
         Self::Destroy,
+        Self::Stop,
     ];
 
     /// Whether acknowledged records are lost, so that somebody must heal them meanwhile.

@@ -102,6 +102,8 @@ pub enum Fault {
     /// A second process with the id of a node opens a copy of its directory, once a run for each
     /// node, at an address of its own: see [`Cluster::client_of_twin`](crate::Cluster::client_of_twin).
     OpenTwice(u64),
+    /// A node drains, as at SIGTERM. Its process then ends, and starts again by itself.
+    Stop(u64),
     /// The store of a node fails for good at the next such operation: the node ends, and
     /// starts again by itself.
     Fail(u64, StoreOperation),
@@ -181,6 +183,7 @@ impl Fault {
             Self::LoseLogs(_) => "lose logs",
             Self::FreeSpace(..) => "free space",
             Self::OpenTwice(_) => "open twice",
+            Self::Stop(_) => "stop",
             Self::Machine(_, MachineFault::Pause) => "pause",
             Self::Machine(_, MachineFault::SlowDown(_)) => "slow down",
             Self::Machine(_, MachineFault::RunAgain) => "run again",
@@ -240,6 +243,7 @@ impl Fault {
             | Self::LoseLogs(node)
             | Self::FreeSpace(node, _)
             | Self::OpenTwice(node)
+            | Self::Stop(node)
             | Self::Machine(node, _)
             | Self::Fail(node, _)
             | Self::Corrupt { node, .. }

@@ -6,8 +6,8 @@ use cartwheel::message::client::JobKind;
 use super::span::Span;
 use super::typed::TypedBucket;
 
-/// The bucket on which the users of a run get their roles.
-pub const GRANTED_BUCKET: &str = "files";
+/// The bucket on which the users of a run get their roles. No operator deletes it, which would revoke them.
+pub const GRANTED_BUCKET: &str = "default";
 
 /// A part of the metadata that commands set, like a register.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

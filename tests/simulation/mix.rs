@@ -20,7 +20,7 @@ const SEEDS: u64 = 100;
 const NOT_MIXED: &[(&str, &str)] = &[
     (
         "RestoreBegin",
-        "the command line drives a restore: tests/process/backup.rs",
+        "it needs a second cluster: tests/process/backup.rs",
     ),
     ("RestoreEnd", "as RestoreBegin"),
     ("SliceWrite", "as RestoreBegin"),

@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel::limits::LIST_LIMIT_MAX;
-use cartwheel::listing::position_of;
+use cartwheel::listing::CursorError;
 use cartwheel::message::{self, Message};
 use cartwheel_client::{Error, List, Page};
 use futures::stream::{LocalBoxStream, StreamExt, try_unfold};
 
 use super::recorder::Recorder;
+use crate::cluster::secret;
 use crate::history::{self, Asked, Ended, Excerpt};
 
 /// A listing, page by page: await [`page`](Self::page), or take [`pages`](Self::pages).
@@ -193,4 +194,8 @@ impl Drop for OpenPage {
             self.tell(&page, "was given up");
         }
     }
+}
+
+fn position_of(cursor: &Bytes) -> Result<Bytes, CursorError> {
+    cartwheel::listing::position_of(&secret().open_cursor(cursor)?)
 }

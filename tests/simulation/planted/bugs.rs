@@ -47,6 +47,14 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
     ),
     (PlantedBug::DeleteCountersByDots, Only(&[Counters])),
     (
+        PlantedBug::DrainWithoutWaiting,
+        Only(&[Counters, Fault(Stop)]),
+    ),
+    (
+        PlantedBug::BackUpUnrepaired,
+        Only(&[Files, Sets, Backups, Fault(Isolate), Fault(KillOne)]),
+    ),
+    (
         PlantedBug::ObserveAtEachAttempt,
         In(cases::data_types::of_removes_that_arrive_after_later_adds),
     ),

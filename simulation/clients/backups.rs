@@ -1,0 +1,282 @@
+//! The operator who makes backups during the faults. To the checker, a complete backup is a read of every typed key.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::rc::Rc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cartwheel::time::WallTime;
+use cartwheel_backup::{
+    BackupError, BackupOptions, Event, Files, Host, ItemValue, Manifest, PruneOptions, Repository,
+    RestoreOptions, Storage, Target,
+};
+use futures::future::{LocalBoxFuture, ready};
+use time::OffsetDateTime;
+use tokio::time::timeout;
+
+use super::Cluster;
+use super::typed_client::items_of;
+use super::typed_worker::Workload;
+use crate::dice::Dice;
+use crate::history::{BucketKey, Sees, Shows, Span, TypedBucket, TypedRead};
+use crate::simulation::{millis, secs};
+
+/// The bucket into which another one is restored.
+const COPY: &str = "copy";
+
+/// A command that takes longer is killed.
+const PATIENCE: Duration = secs(10);
+
+/// Backs up, prunes and restores until a time.
+pub(super) async fn back_up(cluster: Cluster, load: &Workload, until: Duration) {
+    let (mut dice, machine) = (
+        cluster.dice(),
+        Rc::new(Machine {
+            cluster: cluster.clone(),
+            files: RefCell::default(),
+            dice: cluster.named("date").dice().into(),
+        }),
+    );
+    let repository = Repository::new("backups", machine.clone(), machine);
+    while cluster.now() < until {
+        cluster.sleep(millis(dice.below(4_000))).await;
+        let Ok(client) = cluster.builder().build().await else {
+            continue;
+        };
+        let target = Target {
+            client: &client,
+            builder: &|| cluster.builder(),
+            timeout: secs(2),
+        };
+        let operator = Operator {
+            cluster: &cluster,
+            target,
+            repository: &repository,
+        };
+        if let Some(manifest) = operator.create(load, &mut dice).await {
+            operator.prune(&manifest, &mut dice).await;
+            if dice.one_in(2) {
+                operator.restore(&manifest, *dice.pick(&load.buckets)).await;
+            }
+        }
+    }
+}
+
+struct Operator<'a> {
+    cluster: &'a Cluster,
+    target: Target<'a>,
+    repository: &'a Repository,
+}
+
+impl Operator<'_> {
+    async fn create(&self, load: &Workload, dice: &mut Dice) -> Option<Manifest> {
+        let options = BackupOptions {
+            rate: None,
+            is_full: dice.one_in(8),
+            is_best_effort: false,
+            prepare_timeout: secs(8),
+        };
+        let mut span = Span::begin(self.cluster.now());
+        let (manifest, _) = self
+            .run(
+                "command: backup create",
+                cartwheel_backup::create(&self.target, self.repository, &options),
+            )
+            .await?;
+        span.end(self.cluster.now(), &Ok::<_, cartwheel_client::Error>(()));
+        let keys = self.cluster.history.borrow().typed_keys.clone();
+        for bucket in load
+            .buckets
+            .iter()
+            .filter(|bucket| manifest.buckets.iter().any(|own| own.name == bucket.name()))
+        {
+            let values = self.values(&manifest, *bucket).await;
+            for key in keys
+                .iter()
+                .filter(|key| TypedBucket::of(key) == Some(*bucket))
+            {
+                let values = values.get(key.key.as_bytes()).into_iter().flatten();
+                self.record(key, span, items_of(key, values.map(|value| &value.bytes)));
+            }
+        }
+        Some(manifest)
+    }
+
+    fn record(&self, key: &BucketKey, span: Span, items: Vec<String>) {
+        let items = Vec::from_iter(BTreeSet::from_iter(items));
+        self.cluster.note(&format!(
+            "since {}: the backup of {key} has {items:?}",
+            span.asked.as_micros()
+        ));
+        let read = TypedRead {
+            key: key.clone(),
+            span,
+            shows: Shows::Items(items),
+            sees: Sees::StrictWrites,
+            context: Bytes::new(),
+        };
+        self.cluster.history.borrow_mut().typed_reads.push(read);
+    }
+
+    /// Whatever the dates of the backups, the newest one stays intact.
+    async fn prune(&self, newest: &Manifest, dice: &mut Dice) {
+        let options = PruneOptions {
+            keep: 1 + dice.below(2) as u32,
+            verifies: true,
+            is_dry_run: false,
+        };
+        let pruned = self
+            .run(
+                "command: backup prune",
+                cartwheel_backup::prune(self.repository, options),
+            )
+            .await;
+        if pruned.is_none() || self.repository.finished(None).await.ok().as_ref() != Some(newest) {
+            self.cluster
+                .fail("a prune has failed, or has removed the newest backup");
+        }
+    }
+
+    async fn restore(&self, manifest: &Manifest, bucket: TypedBucket) {
+        let (client, options) = (
+            self.target.client,
+            RestoreOptions {
+                rate: None,
+                resumes: false,
+                is_partial: false,
+                has_users: false,
+            },
+        );
+        // A name of its own keeps a late attempt to delete an earlier copy away from this one.
+        let copy = format!("{COPY}-{}", manifest.id);
+        let restore = cartwheel_backup::restore_bucket(
+            &self.target,
+            self.repository,
+            manifest,
+            (bucket.name(), &copy),
+            &options,
+        );
+        if self
+            .run("command: restore of a bucket", restore)
+            .await
+            .is_some()
+        {
+            self.compare(manifest, bucket, &copy).await;
+        }
+        let _ = client.delete_bucket(&copy).await;
+    }
+
+    /// A copy may lack a value that a fallback still has, but it has no other values than the backup.
+    async fn compare(&self, manifest: &Manifest, bucket: TypedBucket, copy: &str) {
+        for (key, values) in self.values(manifest, bucket).await {
+            let Ok(object) = self.target.client.bucket(copy).get(&key).strict().await else {
+                return;
+            };
+            let found: Vec<ItemValue> = object.values.into_iter().map(ItemValue::from).collect();
+            if !found.iter().all(|own| {
+                values.iter().any(|value| value.bytes == own.bytes) || own.expires_ms != Some(0)
+            }) {
+                self.cluster.fail(format!(
+                    "{key:?} was restored as {found:?}, and the backup has {values:?}"
+                ));
+            }
+        }
+    }
+
+    async fn values(
+        &self,
+        manifest: &Manifest,
+        bucket: TypedBucket,
+    ) -> BTreeMap<Bytes, Vec<ItemValue>> {
+        let now = WallTime(turmoil::since_epoch().unwrap_or_default().as_millis() as u64);
+        let values =
+            cartwheel_backup::values_of(self.repository, manifest, bucket.name(), now).await;
+        values
+            .inspect_err(|error| {
+                self.cluster
+                    .fail(format!("a complete backup can't be read: {error}"))
+            })
+            .into_iter()
+            .flatten()
+            .collect()
+    }
+
+    async fn run<T>(
+        &self,
+        what: &'static str,
+        command: impl Future<Output = Result<T, BackupError>>,
+    ) -> Option<T> {
+        match timeout(PATIENCE, command).await {
+            Ok(Ok(outcome)) => {
+                self.cluster.happened(what);
+                return Some(outcome);
+            }
+            Ok(Err(error)) => self.cluster.note(&format!("{what} has failed: {error}")),
+            Err(_) => self.cluster.note(&format!("{what} was killed")),
+        }
+        None
+    }
+}
+
+/// The machine of the operator, whose date jumps by years.
+struct Machine {
+    cluster: Cluster,
+    files: RefCell<BTreeMap<String, Bytes>>,
+    dice: RefCell<Dice>,
+}
+
+impl Host for Machine {
+    fn report(&self, event: Event<'_>) {
+        if let Event::Note(text) = event {
+            self.cluster.note(text);
+        }
+    }
+
+    fn now(&self) -> OffsetDateTime {
+        OffsetDateTime::UNIX_EPOCH + secs(self.dice.borrow_mut().below(1 << 32))
+    }
+
+    fn random(&self) -> u16 {
+        self.dice.borrow_mut().below(1 << 16) as u16
+    }
+}
+
+impl Storage for Machine {
+    fn read(&self, file: &str) -> LocalBoxFuture<'_, io::Result<Bytes>> {
+        Box::pin(ready(
+            self.files
+                .borrow()
+                .get(file)
+                .cloned()
+                .ok_or(io::ErrorKind::NotFound.into()),
+        ))
+    }
+
+    fn write(&self, file: &str, bytes: Bytes) -> LocalBoxFuture<'_, io::Result<u64>> {
+        let len = bytes.len() as u64;
+        if self
+            .files
+            .borrow_mut()
+            .insert(file.to_owned(), bytes)
+            .is_some()
+        {
+            self.cluster.fail(format!("{file} was written twice"));
+        }
+        Box::pin(ready(Ok(len)))
+    }
+
+    fn remove(&self, file: &str) -> LocalBoxFuture<'_, io::Result<()>> {
+        self.files.borrow_mut().remove(file);
+        Box::pin(ready(Ok(())))
+    }
+
+    fn list(&self, folder: &str) -> LocalBoxFuture<'_, io::Result<Files>> {
+        let files = self.files.borrow();
+        let files = files.iter().filter(|(file, _)| file.starts_with(folder));
+        Box::pin(ready(Ok(files
+            .map(|(file, bytes)| (file.clone(), bytes.len() as u64))
+            .collect())))
+    }
+}
