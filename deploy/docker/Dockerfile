@@ -10,10 +10,11 @@ RUN --mount=type=cache,target=/root/.cache/cartwheel \
     make release && install -s target/release/cartwheel /usr/local/bin/cartwheel
 
 FROM debian:bookworm-slim
-# curl is for health checks. Debian drops superseded versions, so a pinned one would break the build.
+# curl is for health checks, and ca-certificates for backups in S3.
+# Debian drops superseded versions, so a pinned one would break the build.
 # hadolint ignore=DL3008
 RUN apt-get update \
-    && apt-get install -y --no-install-recommends curl libstdc++6 \
+    && apt-get install -y --no-install-recommends ca-certificates curl libstdc++6 \
     && rm -rf /var/lib/apt/lists/* \
     && groupadd --gid 7400 cartwheel \
     && useradd --uid 7400 --gid 7400 --no-create-home --home-dir /var/lib/cartwheel --shell /usr/sbin/nologin cartwheel \

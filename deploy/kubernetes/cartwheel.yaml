@@ -60,6 +60,7 @@ spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
       # There is no preStop hook: a stopped pod stays a member, and returns with its volume.
+      # The node drains at SIGTERM, for up to listen.drain_ms and 18 s.
       terminationGracePeriodSeconds: 120
       securityContext:
         runAsNonRoot: true
@@ -116,6 +117,7 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+          # A Service without publishNotReadyAddresses drops a deleted pod at once, and waits for no probe.
           readinessProbe:
             httpGet: { path: /health/ready, port: https, scheme: HTTPS }
             periodSeconds: 5

@@ -284,6 +284,34 @@ tests:
         eval_time: 61m
         exp_samples: [{ labels: '{alertname="CartwheelRestoreUnfinished"}', value: 1 }]
 
+  # A test begins at the time 0, so -93000 is 25 hours and 50 minutes ago.
+  - name: "a backup gets old, until any node knows of a newer one"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x70 }
+      - { series: 'cartwheel_last_backup_timestamp_seconds{job="cartwheel",node="node-1"}', values: -93000+0x20 1200x9 }
+      - { series: 'cartwheel_last_backup_timestamp_seconds{job="cartwheel",node="node-2"}', values: -93000+0x30 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 14m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 18m
+        exp_samples: [{ labels: '{alertname="CartwheelBackupOld"}', value: 1 }]
+      - expr: *firing
+        eval_time: 25m
+        exp_samples: []
+
+  - name: "a cluster that has never had a backup raises no alert"
+    interval: 5m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x320 }
+      - { series: 'cartwheel_last_backup_timestamp_seconds{job="cartwheel",node="node-1"}', values: 0x320 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 26h20m
+        exp_samples: []
+
   - name: "a pause is one alert for all nodes"
     interval: 1m
     input_series:

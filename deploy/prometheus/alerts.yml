@@ -168,6 +168,15 @@ groups:
           summary: "{{ $labels.job }} refuses requests for data: its restore has been unfinished for an hour."
           runbook: docs/MONITORING.md#cartwheelrestoreunfinished
 
+      # A day, and two hours for a slow backup. The gauge is 0 in a cluster that has never had a backup.
+      - alert: CartwheelBackupOld
+        expr: time() - max by (job) (cartwheel_last_backup_timestamp_seconds != 0) > 26 * 3600
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The last complete backup of {{ $labels.job }} ended {{ $value | humanizeDuration }} ago."
+          runbook: docs/MONITORING.md#cartwheelbackupold
+
       - alert: CartwheelJobPaused
         expr: max by (job, task) (cartwheel_job_paused) == 1
         for: 1h

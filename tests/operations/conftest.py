@@ -1,3 +1,4 @@
+import contextlib
 import shutil
 import sys
 
@@ -6,27 +7,29 @@ import pytest
 from machines import PROGRAM, Site
 
 
+@pytest.fixture(scope="session")
 def new_site(tmp_path_factory):
+    """A function that makes a site for a `with` block."""
     if sys.platform != "linux":
         pytest.skip("only Linux has all of 127.0.0.0/8")
     for tool in ("curl", "openssl"):
         if not shutil.which(tool):
             pytest.skip(f"{tool} is not installed")
     assert PROGRAM.exists(), f"there is no {PROGRAM}: build it, or name the program in CARTWHEEL"
-    site = Site(tmp_path_factory.mktemp("site"))
-    yield site
-    site.close()
+    return lambda: contextlib.closing(Site(tmp_path_factory.mktemp("site")))
 
 
 @pytest.fixture
-def site(tmp_path_factory):
+def site(new_site):
     """Machines without a cluster."""
-    yield from new_site(tmp_path_factory)
+    with new_site() as site:
+        yield site
 
 
 @pytest.fixture(scope="session")
-def shared_site(tmp_path_factory):
-    yield from new_site(tmp_path_factory)
+def shared_site(new_site):
+    with new_site() as site:
+        yield site
 
 
 @pytest.fixture(scope="session")
@@ -43,4 +46,4 @@ def pytest_collection_modifyitems(items):
         if "cluster" in item.fixturenames:
             item.add_marker(pytest.mark.xdist_group(item.path.stem))
     # The longest tests start first.
-    items.sort(key=lambda item: item.path.stem != "test_members")
+    items.sort(key=lambda item: item.path.stem not in ("test_members", "test_proxies"))

@@ -14,7 +14,7 @@ from documents import OPERATIONS, ROOT, blocks
 
 PROGRAM = Path(os.environ.get("CARTWHEEL", ROOT / "target/debug/cartwheel")).resolve()
 # Each site has random addresses, so sites can share these ports. They lie below the ephemeral range.
-CLIENT, BRIDGE, HTTP, PROMETHEUS = range(17500, 17504)
+CLIENT, BRIDGE, HTTP, PROMETHEUS, PROXY = range(17500, 17505)
 PATIENCE = 90
 # Small nodes that notice a failure and compare their data in seconds.
 SETTINGS = {
@@ -44,7 +44,7 @@ class Site:
         self.root = root
         self.home = root / "operator"
         self.network = f"127.{random.randrange(1, 255)}.{random.randrange(256)}."
-        for folder in (self.home, root / "bin", root / "machines/monitor/etc/prometheus"):
+        for folder in (self.home, root / "bin", root / "backups", root / "machines/monitor/etc/prometheus"):
             folder.mkdir(parents=True)
         (self.home / "cartwheel.deb").touch()
         (root / "bin/cartwheel").symlink_to(PROGRAM)
@@ -64,7 +64,7 @@ class Site:
         text = re.sub(r"cluster init .*", self._localized_init, text)
         text = re.sub(r":740([012])\b", lambda port: f":{CLIENT + int(port[1])}", text)
         text = text.replace("DNS:db-", "IP:db-").replace("db-", self.network)
-        return text.replace("/var/lib/cartwheel", f"{self.root}/data")
+        return text.replace("/var/lib/cartwheel", f"{self.root}/data").replace("/mnt/backups", f"{self.root}/backups")
 
     @staticmethod
     def _localized_init(line):

@@ -33,6 +33,22 @@ def test_a_rolling_restart_stops_no_second_node(cluster):
     assert_serves(cluster)
 
 
+@pytest.mark.parametrize("file", ["node.key", "cartwheel.toml"])
+def test_a_node_that_would_not_start_is_not_safe_to_stop(cluster, file):
+    def assert_refused():
+        refused = cluster.attempt("cartwheel health --safe-to-stop 2")
+        assert refused.returncode == 3 and "would not start" in refused.stdout + refused.stderr, refused
+
+    path = cluster.machine(2) / "etc/cartwheel" / file
+    intact = path.read_text()
+    path.write_text("damaged")
+    try:
+        eventually(assert_refused)
+    finally:
+        path.write_text(intact)
+    assert_serves(cluster)
+
+
 def renew_certificates(site):
     site.follow(OPERATIONS, "rotate-certificates")
     for node in NODES:
@@ -68,9 +84,12 @@ def test_the_ca_is_replaced_while_the_cluster_serves(site):
     await_logins(site, "old-admin", True)
     site.run(switch)
     renew_certificates(site)
+    site.run("cmp both/ca.crt admin/ca.crt")
     assert_serves(site)
     site.run(trust_new)
     await_logins(site, "old-admin", False)
+    site.run("cartwheel cert node 1 db-1; cartwheel cert client admin")
+    site.run("cmp ca/ca.crt node-1/ca.crt; cmp ca/ca.crt admin/ca.crt")
 
     # Only a restarted node must make new links to its peers.
     site.run("ssh db-1 systemctl restart cartwheel")
@@ -105,6 +124,12 @@ def test_zones_and_backup(site):
     site.create_cluster()
     site.follow(OPERATIONS, "zones-data-centres-and-consistency-levels")
     site.run("cartwheel put carts cart:1 milk")
-    export, restore = blocks(OPERATIONS, "backup-and-restore")[0].splitlines()
+    prepare, daily, restore_bucket, portable = blocks(OPERATIONS, "backup-and-restore")
+    site.run(prepare)
+    eventually(lambda: site.run(daily))
+    site.run(restore_bucket)
+    assert eventually(lambda: site.run("cartwheel get old-carts cart:1")) == "milk"
+
+    export, restore = portable.splitlines()
     site.run(f"{export}\ncartwheel delete carts cart:1\n{restore}")
     assert site.run("cartwheel get carts cart:1").strip() == "milk"

@@ -108,6 +108,7 @@ def test_each_query_of_the_dashboard_returns_data(monitored, prometheus):
     panels = json.loads(read(DASHBOARD))["panels"]
     queries = [target["expr"] for panel in panels for target in panel.get("targets", [])]
     assert queries
+    eventually(lambda: monitored.run("cartwheel backup create ./backups"))
 
     def check():
         # A percentile needs requests between two scrapes.
