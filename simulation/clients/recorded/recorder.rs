@@ -7,7 +7,9 @@ use std::time::Duration;
 use cartwheel::bucket::Bucket;
 use cartwheel::message::Kind;
 use cartwheel::message::client::{Explain, ExplainStep, RequestError};
+use cartwheel::message::{Message, hello::Hello};
 use cartwheel::version::{ConflictRule, Context as Opened, RequestId, Stamp};
+use cartwheel_client::AttemptError;
 use cartwheel_client::{Context, Error};
 
 use crate::cluster::secret;
@@ -168,6 +170,12 @@ impl Recorder {
         let Some(refusal) = error.refusal() else {
             return;
         };
+        // A node that drains refuses the connection, and not the request.
+        let is_of_connection = matches!(
+            error.attempts().last().map(|last| &last.cause),
+            Some(AttemptError::Connection(_))
+        );
+        let kind = if is_of_connection { Hello::KIND } else { kind };
         // The request may have been an item of a batch.
         let too_large = matches!(refusal, RequestError::AnswerTooLarge { .. });
         if !too_large && !refusal.can_end(kind) {
