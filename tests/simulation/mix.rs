@@ -46,7 +46,6 @@ const NOT_MIXED: &[(&str, &str)] = &[
         "passwords are hashed on a thread, which no seed decides",
     ),
     ("UserEdit::Password", "as the password of a new user"),
-    ("BucketCreate.bucket.id", "the node ignores it"),
     (
         "BucketChange.id",
         "only the HTTP API sends it, which is not simulated",
