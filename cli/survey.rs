@@ -31,8 +31,8 @@ pub struct Surveyed {
     pub status: Result<StatusDescription, String>,
     /// The member's request rate; `None` if the rate was not measured.
     pub requests_per_second: Option<u64>,
-    /// Why the member did not reply at its client address, if its status comes from another node.
-    pub unreachable: Option<String>,
+    /// Whether the member did not reply at its client address, and its status comes through an endpoint.
+    pub is_relayed: bool,
 }
 
 /// A node's status, and the request rate measured just before that status.
@@ -56,18 +56,17 @@ impl Survey {
 
     /// Names the members that are up, but can't be reached from this machine.
     pub fn note_unreachable(&self) {
-        for Surveyed {
-            member,
-            unreachable,
-            ..
-        } in &self.members
-        {
-            if let Some(cause) = unreachable {
-                output::note(&format!(
-                    "{} is reported by another node, since it can't be reached from here: {cause}",
-                    member.node
-                ));
-            }
+        let relayed: Vec<String> = self
+            .members
+            .iter()
+            .filter(|own| own.is_relayed)
+            .map(|own| format!("{} ({})", own.member.node, own.member.client))
+            .collect();
+        if !relayed.is_empty() {
+            output::note(&output::wrapped(&format!(
+                "Not reachable from here at their own addresses, but up: {}.",
+                relayed.join(", ")
+            )));
         }
     }
 
@@ -117,7 +116,7 @@ pub async fn ask(
 }
 
 /// Gets the status of the silent members from a node that replies: behind a tunnel or a proxy, no other is reachable.
-async fn ask_through(client: &Client, members: &mut [Surveyed]) {
+pub async fn ask_through(client: &Client, members: &mut [Surveyed]) {
     if members.iter().all(|member| member.status.is_ok()) {
         return;
     }
@@ -134,7 +133,7 @@ async fn ask_through(client: &Client, members: &mut [Surveyed]) {
             .iter_mut()
             .find(|own| own.member.node == status.node && own.status.is_err())
         {
-            silent.unreachable = std::mem::replace(&mut silent.status, Ok(status)).err();
+            (silent.status, silent.is_relayed) = (Ok(status), true);
         }
     }
 }
@@ -169,7 +168,7 @@ impl From<Reply<Sample>> for Surveyed {
             member,
             status,
             requests_per_second,
-            unreachable: None,
+            is_relayed: false,
         }
     }
 }

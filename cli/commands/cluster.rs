@@ -317,7 +317,8 @@ async fn show(
 ) -> Result<(), Failure> {
     // Ignore a failure of this request, or a successfully staged change would appear to have failed.
     if let Ok(ring) = client.ring().await {
-        let asked = survey::ask(target, &cluster, &ring, None).await;
+        let mut asked = survey::ask(target, &cluster, &ring, None).await;
+        survey::ask_through(client, &mut asked).await;
         for member in &mut cluster.members {
             let own = asked.iter().find(|own| own.member.node == member.node);
             member.is_up = own.is_some_and(|own| own.status.is_ok());
