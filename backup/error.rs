@@ -35,6 +35,10 @@ pub enum BackupError {
     },
     #[error("no number follows that of the backup {backup}: delete that backup")]
     LastNumber { backup: String },
+    #[error(
+        "{cause}, so nothing was deleted: mark the damage with `cartwheel backup verify TARGET --backup {backup}`, and prune again"
+    )]
+    NotPruned { backup: String, cause: String },
     #[error("{location} is encrypted: give its key with --key-file")]
     Encrypted { location: String },
     #[error("{backup} is an unfinished backup: run `cartwheel backup create` again to finish it")]
@@ -101,10 +105,12 @@ pub enum BackupError {
         n: u8,
         causes: String,
     },
-    #[error("a restore needs every member ({down}): start these nodes")]
+    #[error(
+        "members can't be reached at their client addresses ({down}): start these nodes, or run the command where it reaches them"
+    )]
     MembersDown { down: String },
     #[error(
-        "cluster {cluster} is the original of this backup: restore into a new cluster from `cartwheel cluster init`"
+        "cluster {cluster} is the original of this backup: restore single buckets with --bucket, or all into a new cluster from `cartwheel cluster init`"
     )]
     Original { cluster: String },
     #[error(

@@ -76,9 +76,25 @@ pub async fn prune(repository: &Repository, options: PruneOptions) -> Result<Pru
             continue;
         };
         sweep.keep(backup, &manifest);
-        if manifest.is_finished && !manifest.uses_any(&marked) {
+        if manifest.uses_any(&marked) {
+            repository.note(&format!(
+                "the backup {} is damaged, and does not count",
+                manifest.id
+            ));
+        } else if manifest.is_finished {
             // An older backup may be the only one that can be restored.
-            repository.check_files(&manifest).await?;
+            repository
+                .check_files(&manifest)
+                .await
+                .map_err(|error| match error {
+                    BackupError::Missing { .. } | BackupError::Damaged { .. } => {
+                        BackupError::NotPruned {
+                            backup: manifest.id.clone(),
+                            cause: error.to_string(),
+                        }
+                    }
+                    error => error,
+                })?;
             if !manifest.is_best_effort {
                 complete += 1;
                 newest.get_or_insert(manifest);
@@ -98,6 +114,11 @@ pub async fn prune(repository: &Repository, options: PruneOptions) -> Result<Pru
 pub async fn delete(repository: &Repository, id: &str) -> Result<Pruned, BackupError> {
     let mut sweep = Sweep::begin(repository).await?;
     let deleted = repository.find(id).await?;
+    // Without the right key, the operator may have mistaken the target.
+    match repository.manifest(&deleted).await {
+        Ok(_) | Err(BackupError::Damaged { .. }) => {}
+        Err(error) => return Err(error),
+    }
     for backup in repository
         .backups()
         .await?

@@ -1,5 +1,6 @@
 //! A restore, from the checks of backup and cluster to the end of the restore in the cluster metadata.
 
+use cartwheel::message::client::ExportedMetadata;
 use cartwheel::message::client::{ExportedUser, UserDescription};
 use std::cell::RefCell;
 use std::num::NonZeroU64;
@@ -54,19 +55,18 @@ pub async fn restore(
     manifest: &Manifest,
     options: &RestoreOptions,
 ) -> Result<Restored, BackupError> {
-    if manifest.is_best_effort {
-        repository.note(
-            "This is a best-effort backup: it may lack writes and deletes that were acknowledged.",
-        );
-    }
     // The checks before the long verification refuse quickly; the cluster is checked again for a current answer.
-    let known = checked_nodes(target, manifest, options)
+    let ExportedMetadata {
+        users: known,
+        restoring,
+        ..
+    } = checked_nodes(target, manifest, options)
         .await?
         .metadata()
-        .await?
-        .users;
-    let is_new =
-        |user: &&ExportedUser| options.has_users && known.iter().all(|own| own.name != user.name);
+        .await?;
+    // The first attempt of a restore has added the users, or has left them out.
+    let has_users = options.has_users && restoring.is_none();
+    let is_new = |user: &&ExportedUser| has_users && known.iter().all(|own| own.name != user.name);
     let users: Vec<ExportedUser> = manifest.users.iter().filter(is_new).cloned().collect();
     users
         .iter()

@@ -3,6 +3,7 @@
 //! Anyone who knows the public key can write an age file. So each plaintext ends with an HMAC-SHA256 of the file's name
 //! and content, under the secret key: nobody else can forge a manifest, or give an old one a newer name.
 
+use std::cell::Cell;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::OpenOptionsExt;
@@ -10,8 +11,8 @@ use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use age::pq;
 use age::secrecy::ExposeSecret;
-use age::{DecryptError, pq};
 use bytes::Bytes;
 use cartwheel_backup::{Files, Storage};
 use futures::future::LocalBoxFuture;
@@ -23,6 +24,8 @@ const TAG_LEN: usize = 32;
 pub struct Encrypted {
     storage: Rc<dyn Storage>,
     key: Arc<Key>,
+    /// Whether a file has shown that the key is the right one.
+    has_opened: Cell<bool>,
 }
 
 struct Key {
@@ -72,19 +75,45 @@ impl Encrypted {
                 identity,
                 authentication,
             }),
+            has_opened: Cell::new(false),
         })
+    }
+
+    async fn open_file(&self, file: &str) -> io::Result<Bytes> {
+        let (sealed, key, file) = (
+            self.storage.read(file).await?,
+            Arc::clone(&self.key),
+            file.to_owned(),
+        );
+        spawn_blocking(move || key.open(&file, &sealed))
+            .await?
+            .inspect(|_| self.has_opened.set(true))
+    }
+
+    async fn has_right_key(&self) -> io::Result<bool> {
+        for file in self.storage.list("manifests").await?.keys() {
+            if self.has_opened.get() || self.open_file(file).await.is_ok() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 }
 
 impl Storage for Encrypted {
     fn read<'a>(&'a self, file: &'a str) -> LocalBoxFuture<'a, io::Result<Bytes>> {
         Box::pin(async move {
-            let (sealed, key, file) = (
-                self.storage.read(file).await?,
-                Arc::clone(&self.key),
-                file.to_owned(),
-            );
-            spawn_blocking(move || key.open(&file, &sealed)).await?
+            match self.open_file(file).await {
+                // With a wrong key all manifests would be damaged: skipped by a backup, and free to be deleted.
+                Err(error)
+                    if error.kind() == ErrorKind::InvalidData && !self.has_right_key().await? =>
+                {
+                    Err(io::Error::other(
+                        "no manifest here decrypts with this key: give the key of this target, or none if the target is not encrypted",
+                    ))
+                }
+                read => read,
+            }
         })
     }
 
@@ -117,26 +146,10 @@ impl Key {
     }
 
     fn open(&self, file: &str, sealed: &[u8]) -> io::Result<Bytes> {
-        let mut content = match age::decrypt(&self.identity, sealed) {
-            Ok(plaintext) => Bytes::from(plaintext),
-            // A manifest is read first. As damage it would be skipped, and a backup with a wrong key would go on.
-            Err(DecryptError::NoMatchingKeys) if file.starts_with("manifests/") => {
-                return Err(io::Error::other(
-                    "it was encrypted with another key; if the key is right, the file is damaged: remove it with `cartwheel backup delete`",
-                ));
-            }
-            Err(_) if sealed.starts_with(b"cartwheel-backup-") => {
-                return Err(io::Error::other(
-                    "it is not encrypted: leave out --key-file, or give encrypted backups a target of their own",
-                ));
-            }
-            Err(_) => {
-                return Err(io::Error::new(
-                    ErrorKind::InvalidData,
-                    "it does not decrypt",
-                ));
-            }
-        };
+        let plaintext = age::decrypt(&self.identity, sealed);
+        let mut content = Bytes::from(
+            plaintext.map_err(|_| io::Error::new(ErrorKind::InvalidData, "it does not decrypt"))?,
+        );
         let tag = content.split_off(content.len().saturating_sub(TAG_LEN));
         // Comparing the tags of the two tags takes constant time.
         let expected = hmac::sign(&self.authentication, self.tag(file, &content).as_ref());

@@ -55,10 +55,9 @@ impl Location {
 
     fn storage(&self, is_new_allowed: bool) -> io::Result<Rc<dyn Storage>> {
         match self.target.split_once("://") {
-            None if !self.target.is_empty() => Ok(Rc::new(directory::Directory::open(
-                self.target.as_ref(),
-                is_new_allowed,
-            )?)),
+            None if !self.target.is_empty() && !self.target.starts_with("s3:") => Ok(Rc::new(
+                directory::Directory::open(self.target.as_ref(), is_new_allowed)?,
+            )),
             Some(("s3", rest)) => Ok(Rc::new(s3::S3::open(rest)?)),
             _ => Err(io::Error::other("give a directory, or s3://BUCKET/PREFIX")),
         }

@@ -6,10 +6,11 @@ use bytes::Bytes;
 use cartwheel_backup::{Files, Storage};
 use futures::future::LocalBoxFuture;
 use futures::{TryFutureExt, TryStreamExt};
-use object_store::aws::{AmazonS3, AmazonS3Builder};
+use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey};
 use object_store::path::Path;
 use object_store::prefix::PrefixStore;
 use object_store::{GetResult, ObjectStore, ObjectStoreExt, RetryConfig};
+use reqwest::Url;
 
 use super::s3_requests::{PatientConnector, root_cause};
 
@@ -28,6 +29,7 @@ impl S3 {
             .with_bucket_name(bucket)
             .with_retry(once)
             .with_http_connector(PatientConnector);
+        check_names(&store)?;
         Ok(Self(PrefixStore::new(
             store.build().map_err(plain)?,
             Path::parse(prefix).map_err(io::Error::other)?,
@@ -77,6 +79,47 @@ impl Storage for S3 {
 
 /// The innermost cause of an error, without the URL and the layers of object_store around it.
 fn plain(error: object_store::Error) -> io::Error {
-    let cause = root_cause(&error).replace('\n', " ");
+    let cause = root_cause(&error);
+    let element = |name: &str| Some(cause.split_once(&format!("<{name}>"))?.1.split_once('<')?.0);
+    let cause = match (cause.split_once('<'), element("Code"), element("Message")) {
+        (Some((status, _)), Some(code), Some(message)) => format!("{status}{code}: {message}"),
+        _ => cause,
+    };
     io::Error::new(io::Error::from(error).kind(), cause)
+}
+
+/// object_store 0.14.2 panics when it signs a request whose URL is invalid.
+fn check_names(store: &AmazonS3Builder) -> io::Result<()> {
+    let is_made_of = |text: &str, signs: &str| {
+        !text.is_empty()
+            && text
+                .chars()
+                .all(|own| own.is_ascii_alphanumeric() || signs.contains(own))
+    };
+    let is_url = |text: &str| {
+        Url::parse(text).is_ok_and(|url| {
+            text.starts_with(&format!("{}://", url.scheme()))
+                && ["http", "https"].contains(&url.scheme())
+        })
+    };
+    let value = |key| store.get_config_value(&key);
+    if [AmazonS3ConfigKey::Endpoint, AmazonS3ConfigKey::S3Endpoint]
+        .into_iter()
+        .filter_map(value)
+        .any(|url| !is_url(&url) || !is_made_of(&url, "-._~:/[]%"))
+    {
+        return Err(io::Error::other(
+            "AWS_ENDPOINT must be a URL, such as https://s3.example.com",
+        ));
+    }
+    if [AmazonS3ConfigKey::Bucket, AmazonS3ConfigKey::Region]
+        .into_iter()
+        .filter_map(value)
+        .any(|name| !is_made_of(&name, "-._"))
+    {
+        return Err(io::Error::other(
+            "the bucket and AWS_REGION must be names of letters, digits, '-', '.' and '_'",
+        ));
+    }
+    Ok(())
 }

@@ -53,7 +53,7 @@ enum Command {
         /// Check only the file sizes of the newest complete backup, and not its checksums
         #[arg(long)]
         no_verify: bool,
-        /// Name the backups that would be deleted, and delete nothing
+        /// Name the backups that would be deleted, without verifying or deleting any
         #[arg(long)]
         dry_run: bool,
     },

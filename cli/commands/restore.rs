@@ -67,6 +67,11 @@ impl Restore {
         let report = connection::block_on(async {
             let (began, repository) = (Instant::now(), self.location.open(false)?);
             let manifest = repository.finished(self.backup.as_deref()).await?;
+            if manifest.is_best_effort {
+                output::note(
+                    "This is a best-effort backup: it may lack writes and deletes that were acknowledged.",
+                );
+            }
             let restored = backup::on_cluster(target, async |cluster| match &self.bucket {
                 Some(name) => {
                     restore_bucket(
@@ -85,8 +90,12 @@ impl Restore {
                 gaps,
                 users,
             } = restored.await?;
+            let mut summary = manifest.summary();
+            if !gaps.is_empty() {
+                summary.state = "partial";
+            }
             Ok(RestoreReport {
-                report: Report::new(manifest.summary(), totals, began),
+                report: Report::new(summary, totals, began),
                 added_users: users,
                 missing: gaps,
             })

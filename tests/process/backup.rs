@@ -5,6 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
+use cartwheel::message::client::MetadataExport;
 use cartwheel_client::{Bucket, Client, Role};
 use futures::{StreamExt, stream};
 use serde_json::Value;
@@ -423,11 +424,24 @@ async fn a_damaged_backup_is_refused_by_the_name_of_its_file_before_anything_is_
     );
 }
 
+/// The restore is interrupted, and resumed without the flag.
+async fn assert_restored_without_users(cluster: &Cluster, target: &str) {
+    let client = cluster.client().await;
+    let words = ["restore", target, "--without-users", "--rate", "5kB"];
+    interrupt(cluster, &words, async || {
+        client.cluster().await.ok()?.restoring.map(drop)
+    })
+    .await;
+    on(cluster, &["restore", target, "--resume"]).await.ok();
+    assert_eq!(client.ask(&MetadataExport {}).await.unwrap().users.len(), 1);
+}
+
 #[tokio::test]
 async fn users_log_in_to_the_restored_cluster_and_no_hash_reaches_a_log() {
     let ((original, restored), repository) =
         (tokio::join!(Secure::start(), Secure::start()), directory());
     original.add("shop", Some((Role::Write, "default"))).await;
+    put_all(&original.admin.bucket("default"), &keys("key", 50)).await;
     original.add("nightly", Some((Role::Backup, "*"))).await;
     let (target, password) = (
         repository.path().to_str().unwrap(),
@@ -465,20 +479,7 @@ async fn users_log_in_to_the_restored_cluster_and_no_hash_reaches_a_log() {
     assert_eq!(ended.json()["added_users"].as_array().unwrap().len(), 2);
 
     let bare = start(1, 4).await;
-    assert_eq!(
-        on(&bare, &["restore", target, "--without-users"])
-            .await
-            .json()["users"],
-        3
-    );
-    let users = bare
-        .client()
-        .await
-        .ask(&cartwheel::message::client::MetadataExport {})
-        .await
-        .unwrap()
-        .users;
-    assert_eq!(users.len(), 1);
+    assert_restored_without_users(&bare, target).await;
     let shop = restored
         .builder(2)
         .login("shop", PASSWORD)

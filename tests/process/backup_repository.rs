@@ -5,6 +5,7 @@ use std::os::unix::fs::symlink;
 use std::time::Duration;
 
 use cartwheel_client::{Client, TcpConnect};
+use tempfile::TempDir;
 
 use crate::backup::{files, keys, on, put_all, start};
 use crate::cluster::{Cluster, directory};
@@ -140,48 +141,65 @@ async fn backups_are_numbered_and_neither_a_late_checkpoint_nor_a_foreign_manife
     }
 }
 
-#[tokio::test]
-async fn an_encrypted_backup_shows_no_key_and_refuses_other_keys_and_renamed_manifests() {
-    let (original, restored, home) = (start(1, 4).await, start(1, 4).await, directory());
+/// A cluster with keys, and a directory with its encrypted backup in `shop`, the key file `key`, and another, `other`.
+async fn encrypted() -> (Cluster, TempDir, [String; 3]) {
+    let (original, home) = (start(1, 4).await, directory());
     let [target, key, other] =
         ["shop", "key", "other"].map(|name| home.path().join(name).display().to_string());
-    let keys = keys("a-telling-key", 50);
-    put_all(&original.client().await.bucket("default"), &keys).await;
+    put_all(
+        &original.client().await.bucket("default"),
+        &keys("a-telling-key", 50),
+    )
+    .await;
     for file in [&key, &other] {
         run(&["backup", "key", file]).await.ok();
     }
+    on(
+        &original,
+        &["backup", "create", &target, "--key-file", &key],
+    )
+    .await
+    .ok();
+    (original, home, [target, key, other])
+}
+
+#[tokio::test]
+async fn an_encrypted_backup_shows_no_key_and_is_neither_continued_nor_deleted_without_its_key() {
+    let (original, home, [target, key, other]) = encrypted().await;
     run(&["backup", "key", &key]).await.failed(3);
-    let create = ["backup", "create", &target, "--key-file", &key];
-    let first = on(&original, &create).await.json();
-    assert_eq!(
-        on(&original, &create).await.json()["reused_bytes"],
-        first["bytes"]
-    );
     let shows = |bytes: &Vec<u8>| {
         ["a-telling-key", "default"]
             .iter()
             .any(|text| String::from_utf8_lossy(bytes).contains(text))
     };
     assert!(!files(home.path(), "shop").values().any(shows));
-    assert!(
-        on(&original, &create[..3])
+    for words in [
+        &["backup", "create", &target][..],
+        &["backup", "delete", &target, "1"],
+    ] {
+        assert!(on(&original, words).await.failed(3).contains("--key-file"));
+        let refused = on(&original, &[words, &["--key-file", &other]].concat())
             .await
-            .failed(3)
-            .contains("--key-file")
-    );
-    assert!(
-        on(&original, &[&create[..4], &[&other]].concat())
-            .await
-            .failed(3)
-            .contains("another key")
-    );
+            .failed(3);
+        assert!(refused.contains("the key of this target"), "{refused}");
+    }
+    let next = on(
+        &original,
+        &["backup", "create", &target, "--key-file", &key],
+    )
+    .await
+    .json();
+    assert_eq!(next["records"], 0);
+}
 
-    let restore = ["restore", &target, "--key-file", &key];
-    let (old, renamed) = (
-        files(home.path(), "shop/manifests").pop_first().unwrap().1,
-        format!("{target}/manifests/9-x.manifest"),
+#[tokio::test]
+async fn a_renamed_manifest_of_an_encrypted_backup_is_refused_and_can_be_deleted() {
+    let ((_original, home, [target, key, _]), restored) = (encrypted().await, start(1, 4).await);
+    let (restore, old) = (
+        ["restore", &target, "--key-file", &key],
+        files(home.path(), "shop/manifests").pop_last().unwrap().1,
     );
-    fs::write(&renamed, old).unwrap();
+    fs::write(format!("{target}/manifests/9-x.manifest"), old).unwrap();
     assert!(
         on(&restored, &restore)
             .await
@@ -192,7 +210,7 @@ async fn an_encrypted_backup_shows_no_key_and_refuses_other_keys_and_renamed_man
         .await
         .ok();
     on(&restored, &restore).await.ok();
-    assert_all_found(&restored.client().await, 1, &keys).await;
+    assert_all_found(&restored.client().await, 1, &keys("a-telling-key", 50)).await;
 }
 
 #[tokio::test]

@@ -187,4 +187,13 @@ async fn a_request_outlasts_six_seconds_of_503_and_a_failure_names_its_cause() {
     );
     assert!(without_switch.failed(3).contains("AWS_ALLOW_HTTP"));
     assert!(refused.failed(3).contains("Connection refused"));
+    let mut command = program();
+    command
+        .args(["backup", "list", TARGET])
+        .env("AWS_ENDPOINT", "ftp://127.0.0.1");
+    assert!(
+        Ended::from(command.output().await.unwrap())
+            .failed(3)
+            .contains("must be a URL")
+    );
 }
